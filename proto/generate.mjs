@@ -9,27 +9,37 @@ execFileSync('npx', ['buf', 'generate'], { stdio: 'inherit' });
 
 const root = 'src/gen/';
 const library = 'import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";';
+/** In their order: a function, or the arguments of `replace`. */
+const rewrites = [
+  withEmptyMessagesInline,
+  // What is absent is one array for all: none of its bytes can be changed.
+  [/new Uint8Array\(0\)/g, 'noBytes'],
+  [/longToNumber\(reader\.(u?int64)\(\)\)/g, 'reader.$1Number()'],
+  // Half of all reads are tags, and most tags have one byte.
+  [
+    /( +)const tag = reader\.uint32\(\);/g,
+    '$1let tag = reader.buf[reader.pos] as number;\n$1if (tag < 0x80) reader.pos += 1;\n$1else tag = reader.uint32();',
+  ],
+  [/Buffer\.from\((\w+)\.encode\(value\)\.finish\(\)\)/g, 'encoded($1, value)'],
+  // Our writer takes the tag with the value. The items of a packed field have none.
+  [/writer\.(\w+)\(v\)/g, 'writer.$1(0, v)'],
+  [/writer\.uint32\((\d+)\)\.fork\(\)/g, 'writer.fork($1)'],
+  [/writer\.uint32\((\d+)\)\.(\w+)\(/g, 'writer.$2($1, '],
+  [/(const Header: MessageFns<Header> = )(\{[\s\S]*?\n\});/, '$1cachedCodec<Header>($2);'],
+  [/\nfunction longToNumber[\s\S]*?\n}\n/, ''],
+];
+const unmatched = new Set(rewrites);
 for (const name of readdirSync(root, { recursive: true })) {
   if (!name.endsWith('.ts')) continue;
   const base = `${'../'.repeat(name.split('/').length)}base`;
   const made = readFileSync(root + name, 'utf8');
   if (!made.includes(library)) throw new Error(`${name}: ts-proto's code isn't as we know it`);
-  const text = withEmptyMessagesInline(made)
-    // What is absent is one array for all: none of its bytes can be changed.
-    .replaceAll('new Uint8Array(0)', 'noBytes')
-    .replaceAll(/longToNumber\(reader\.(u?int64)\(\)\)/g, 'reader.$1Number()')
-    // Half of all reads are tags, and most tags have one byte.
-    .replaceAll(
-      /( +)const tag = reader\.uint32\(\);/g,
-      '$1let tag = reader.buf[reader.pos] as number;\n$1if (tag < 0x80) reader.pos += 1;\n$1else tag = reader.uint32();',
-    )
-    .replaceAll(/Buffer\.from\((\w+)\.encode\(value\)\.finish\(\)\)/g, 'encoded($1, value)')
-    // Our writer takes the tag with the value. The items of a packed field have none.
-    .replaceAll(/writer\.(\w+)\(v\)/g, 'writer.$1(0, v)')
-    .replaceAll(/writer\.uint32\((\d+)\)\.fork\(\)/g, 'writer.fork($1)')
-    .replaceAll(/writer\.uint32\((\d+)\)\.(\w+)\(/g, 'writer.$2($1, ')
-    .replace(/(const Header: MessageFns<Header> = )(\{[\s\S]*?\n\});/, '$1cachedCodec<Header>($2);')
-    .replace(/\nfunction longToNumber[\s\S]*?\n}\n/, '');
+  let text = made;
+  for (const rewrite of rewrites) {
+    const before = text;
+    text = Array.isArray(rewrite) ? text.replace(...rewrite) : rewrite(text);
+    if (text !== before) unmatched.delete(rewrite);
+  }
   const writer = text.includes('encoded(') ? 'encoded, MessageWriter' : 'MessageWriter';
   const ours = [
     ...(text.includes('noBytes') ? [`import { noBytes } from "${base}/bytes.js";`] : []),
@@ -41,6 +51,8 @@ for (const name of readdirSync(root, { recursive: true })) {
   ];
   writeFileSync(root + name, text.replace(library, ours.join('\n')));
 }
+for (const rewrite of unmatched)
+  throw new Error(`ts-proto's code has changed: ${rewrite.name ?? rewrite[0]} matches nothing`);
 
 /** A function that makes an empty message for one caller is only more code for V8 to compile. */
 function withEmptyMessagesInline(code) {

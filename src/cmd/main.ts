@@ -18,8 +18,10 @@ for (const [signal, number] of Object.entries(
 }
 if (['server', 'node'].includes(process.argv[2] ?? ''))
   (await import('./host/heap-limit.js')).fitHeapToMemory();
-const { programFile } = await import('./program-file.js');
-const { run } = (await import(programFile())) as typeof import('./program.js');
+// The bundle (tools/release/program.ts) loads in half the time. Mutants change single modules.
+const file =
+  process.env['KEYCHAINDB_BUNDLE'] === 'off' ? './program.js' : '../../program/program.js';
+const { run } = (await import(file)) as typeof import('./program.js');
 await run(process.argv);
 
 export {};

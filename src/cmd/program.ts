@@ -22,9 +22,9 @@ import {
   serverFlags,
 } from './flags/role-flags.js';
 import { shell } from './shell/shell.js';
-import { sizeHeapByWork } from './terminal/heap.js';
 import { print } from './terminal/output.js';
 import { failed, keepDebuggerShut } from './terminal/process.js';
+import { tuneV8 } from './v8/tuning.js';
 import { archive } from './verbs/archive-verbs.js';
 import { auth, role, user } from './verbs/auth-verbs.js';
 import { check } from './verbs/check-perf.js';
@@ -46,7 +46,7 @@ import { append, cas, compact, del, incr, put, txn } from './verbs/write-verbs.j
 /** Parses the arguments and runs a verb; sets the exit code (docs/reference/errors.md). */
 export async function run(argv: readonly string[]): Promise<void> {
   keepDebuggerShut();
-  sizeHeapByWork();
+  tuneV8('command');
   dropForeignVariables(process.env);
   try {
     refuseForeignBytes(argv);

@@ -4,8 +4,8 @@ import { exitCodes } from '../base/exit-codes.js';
 import type { HealthCheck } from '../net/http/health.js';
 import { startServer } from '../server/roles/server.js';
 import { proxyProcess } from './roles.js';
-import { sizeHeapByWork } from './terminal/heap.js';
 import { failed, keepDebuggerShut } from './terminal/process.js';
+import { tuneV8 } from './v8/tuning.js';
 import { Channel, ownAnswer, siblingsOf } from './workers/siblings.js';
 import type { FromPrimary, FromWorker, WorkerPlan } from './workers/workers.js';
 
@@ -15,7 +15,7 @@ import type { FromPrimary, FromWorker, WorkerPlan } from './workers/workers.js';
 const gatheredMs = 2_000;
 
 keepDebuggerShut();
-sizeHeapByWork();
+tuneV8('command');
 try {
   await work();
   process.exit(exitCodes.ok);

@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import t from 'tap';
-import { HeapPolicy } from '../../src/cmd/terminal/heap.js';
+import { HeapPolicy } from '../../src/cmd/v8/heap.js';
 
 t.test('each generation may grow only while its collections are frequent', async (t) => {
   const policy = new HeapPolicy();
@@ -85,7 +85,7 @@ t.test('the heap shrinks only after a load, and not during one', async (t) => {
 t.test('a full collection that we start keeps optimized code, and takes no memory', async (t) => {
   const script = `
     import { constants, PerformanceObserver } from 'node:perf_hooks';
-    import { startFullCollection } from '${new URL('../../src/cmd/terminal/heap.js', import.meta.url)}';
+    import { startFullCollection } from '${new URL('../../src/cmd/v8/heap.js', import.meta.url)}';
     // V8 collects a heap of less than 8 MB in one go.
     globalThis.kept = Array.from({ length: 5e5 }, (_, i) => ({ i }));
     class Turn { constructor(n) { this.n = n; } }
@@ -114,7 +114,7 @@ t.test('V8 obeys in a running process', async (t) => {
   const script = `
     import { setImmediate } from 'node:timers/promises';
     import { getHeapSpaceStatistics } from 'node:v8';
-    import { sizeHeapByWork } from '${new URL('../../src/cmd/terminal/heap.js', import.meta.url)}';
+    import { sizeHeapByWork } from '${new URL('../../src/cmd/v8/heap.js', import.meta.url)}';
     const youngMb = () => getHeapSpaceStatistics().find((s) => s.space_name === 'new_space').space_size / 2 ** 20;
     const kept = [];
     const work = () => { for (let i = 0; i < 2e6; i += 1) kept[i % 3e4] = { i }; };
@@ -135,7 +135,7 @@ t.test(
     const script = `
     import { constants, PerformanceObserver } from 'node:perf_hooks';
     import { setTimeout } from 'node:timers/promises';
-    import { collect, sizeHeapByWork } from '${new URL('../../src/cmd/terminal/heap.js', import.meta.url)}';
+    import { collect, sizeHeapByWork } from '${new URL('../../src/cmd/v8/heap.js', import.meta.url)}';
     const seen = { young: 0, full: 0 };
     sizeHeapByWork();
     collect('all');

@@ -26,7 +26,7 @@ t.test('a process notifies systemd, if that waits for it', async (t) => {
   t.match(evaluated(script, { PATH: join(dir, 'none'), NOTIFY_SOCKET }), /Install systemd-notify/);
 });
 
-t.test('the heap gets half of a large memory, unless the operator has set its limit', async (t) => {
+t.test('the heap is sized by the memory, unless the operator has set its sizes', async (t) => {
   const script = (gibibytes: number): string => `
     (await import('node:os')).default.totalmem = () => 2 ** 40;
     (await import('node:module')).syncBuiltinESMExports();
@@ -34,6 +34,8 @@ t.test('the heap gets half of a large memory, unless the operator has set its li
     process.execve = (_, args) => console.log(args.at(-1));
     (await import('./host/heap-limit.js')).fitHeapToMemory();`;
   t.equal(evaluated(script(64), {}), '--max-old-space-size=32768\n');
-  t.equal(evaluated(script(0.25), {}), '');
+  t.equal(evaluated(script(1), {}), '');
+  t.equal(evaluated(script(0.25), {}), '--max-semi-space-size=8\n');
+  t.equal(evaluated(script(0.25), { NODE_OPTIONS: '--max-semi-space-size=2' }), '');
   t.equal(evaluated(script(64), { NODE_OPTIONS: '--max-old-space-size=512' }), '');
 });

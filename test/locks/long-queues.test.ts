@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import t from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
-import { collect } from '../../src/cmd/terminal/heap.js';
+import { collect } from '../../src/cmd/v8/heap.js';
 import { keyOf, leaderOf } from '../../src/locks/contenders.js';
 import { untilTurn } from '../../src/locks/place.js';
 import type { KeysToRead, KeysToWatch, LockStore } from '../../src/locks/store.js';

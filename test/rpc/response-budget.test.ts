@@ -2,7 +2,7 @@ import { setImmediate } from 'node:timers/promises';
 import t from 'tap';
 import type { KeychainError } from '../../src/base/errors.js';
 import { memoryBounds } from '../../src/base/memory-bounds.js';
-import { collect } from '../../src/cmd/terminal/heap.js';
+import { collect } from '../../src/cmd/v8/heap.js';
 import { askedOf } from '../../src/data/lookup.js';
 import type { OperationResult } from '../../src/gen/keychaindb/v1/kv.js';
 import { PlainCall } from '../../src/rpc/call.js';

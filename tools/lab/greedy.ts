@@ -144,7 +144,12 @@ for (let seed = numberOf('seed'); seed < numberOf('seed') + numberOf('mixes'); s
   const mix = mixOf(seed);
   for (const product of products) {
     const placeOf = () => ({ wrapper: withMemoryCap(mix.mebibytes * 2 ** 20) });
-    const lab = await Lab.found({ product, placeOf, env: { MALLOC_ARENA_MAX: '2' } });
+    const lab = await Lab.found({
+      product,
+      placeOf,
+      withoutIpc: true,
+      env: { MALLOC_ARENA_MAX: '2' },
+    });
     const { figures, faults } = await run(lab, mix).finally(() => lab.stop().then(cleanUp));
     const name = `seed ${seed}, ${product}, ${mix.mebibytes} MiB, ${mix.kinds.join(' + ')}`;
     process.stdout.write(`${name}: ${faults.join('; ') || 'ok'} (${figures})\n`);

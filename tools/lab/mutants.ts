@@ -146,7 +146,7 @@ function run(
   return new Promise((resolve) => {
     const child = spawn(process.execPath, args, {
       cwd: dir,
-      env: { ...process.env, TAP_TIMEOUT: '120', ...env },
+      env: { ...process.env, TAP_TIMEOUT: '120', KEYCHAINDB_BUNDLE: 'off', ...env },
       stdio: ['ignore', 'pipe', 'inherit'],
     });
     let output = '';

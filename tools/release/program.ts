@@ -1,6 +1,6 @@
 /*
  * Puts the modules of the program and of its packages into a few files: dist/program. A process then starts with half of the CPU.
- * Part of `npm run build`. The program runs from its modules, too (src/cmd/program-file.ts).
+ * Part of `npm run build`. With KEYCHAINDB_BUNDLE=off the program runs from its modules.
  */
 import { readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { isBuiltin } from 'node:module';
@@ -78,6 +78,9 @@ const { metafile } = await build({
   outdir: made,
   bundle: true,
   splitting: true,
+  // Node reads the maps only with --enable-source-maps. The plugins keep each line where it is.
+  sourcemap: true,
+  sourcesContent: false,
   platform: 'node',
   format: 'esm',
   target: 'node20',

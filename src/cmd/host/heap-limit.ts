@@ -1,15 +1,25 @@
 import { getHeapStatistics } from 'node:v8';
 import { KeychainError } from '../../base/errors.js';
-import { memoryBytesMin } from '../../base/memory-bounds.js';
+import { memoryBytesMin, smallBytes } from '../../base/memory-bounds.js';
 import { memoryLimitBytes } from '../../base/process-usage.js';
 
 /*
  * The index lives in V8's heap. Node derives the heap's limit from the memory of the container or machine, but never sets more than
  * 4 GiB, and a running process can't change it. So a process with more memory executes Node again, under the same pid.
+ *
+ * So does a process with little memory. V8 gives it 1 MiB for young objects, so the objects and buffers of most requests grow old, and
+ * stay until a full collection.
  */
 
 /** The share of the memory for the heap. The value cache takes up to a quarter. */
 const heapShare = 0.5;
+/** The share of a small memory for each half of the young generation. */
+const semiSpaceShare = 1 / 32;
+/** glibc gives large buffers back to the kernel when they are freed. By default it keeps the memory of the greatest burst. */
+const frugalMalloc = {
+  MALLOC_MMAP_THRESHOLD_: `${256 << 10}`,
+  MALLOC_TRIM_THRESHOLD_: `${2 << 20}`,
+};
 
 function nodeFlags(): string {
   return [process.env['NODE_OPTIONS'] ?? '', ...process.execArgv].join(' ');
@@ -17,27 +27,42 @@ function nodeFlags(): string {
 
 /** The limit of the old generation. V8's own figure includes the space for young objects, which it does not name. */
 export function heapBytesMax(): number {
-  const given = Number(
-    [...nodeFlags().matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1],
-  );
-  return given > 0 ? given * 2 ** 20 : Math.floor((getHeapStatistics().heap_size_limit * 15) / 16);
+  const all = getHeapStatistics().heap_size_limit;
+  return givenBytes('old') || Math.floor(all - (3 * givenBytes('semi') || all / 16));
 }
 
-/** Call this before the process has read or opened anything. It needs Node 22.15. A limit that the operator has set stays. */
+/** 0: no flag sets the size of this space. */
+function givenBytes(space: 'old' | 'semi'): number {
+  const flags = nodeFlags().matchAll(new RegExp(`--max[-_]${space}[-_]space[-_]size=(\\d+)`, 'g'));
+  return Number([...flags].at(-1)?.[1] ?? 0) * 2 ** 20;
+}
+
+/** The flags that Node lacks for this much memory. A size that the operator has set stays. */
+function missingFlags(limitBytes: number): readonly string[] {
+  const isSet = (space: string): boolean =>
+    new RegExp(`--max[-_](${space}[-_]space|heap)[-_]size`).test(nodeFlags());
+  const inMebibytes = (share: number): number => Math.floor((share * limitBytes) / 2 ** 20);
+  if (limitBytes <= smallBytes)
+    return isSet('semi') ? [] : [`--max-semi-space-size=${inMebibytes(semiSpaceShare)}`];
+  const isEnough = heapShare * limitBytes <= getHeapStatistics().heap_size_limit;
+  return isEnough || isSet('old') ? [] : [`--max-old-space-size=${inMebibytes(heapShare)}`];
+}
+
+/** Call this before the process has read or opened anything. It needs Node 22.15. */
 export function fitHeapToMemory(): void {
   const { execve } = process as { execve?: (file: string, args: string[], env: object) => never };
-  const wanted = heapShare * memoryLimitBytes();
-  const isSet = /--max[-_](old[-_]space|heap)[-_]size/.test(nodeFlags());
   // A channel to the parent, and a file such as <(…), would be closed.
   const inherits =
     process.channel !== undefined || process.argv.some((word) => word.includes('/fd/'));
-  if (execve === undefined || process.platform === 'win32' || isSet || inherits) return;
-  if (wanted <= getHeapStatistics().heap_size_limit) return;
+  if (execve === undefined || process.platform === 'win32' || inherits) return;
+  const limitBytes = memoryLimitBytes();
+  const flags = missingFlags(limitBytes);
+  if (flags.length === 0) return;
   const { execPath, execArgv, argv, env } = process;
-  const limit = `--max-old-space-size=${Math.floor(wanted / 2 ** 20)}`;
-  // As in bin.cts, for a main.js that was started directly.
-  const variables = { UV_THREADPOOL_SIZE: '8', ...env };
-  execve(execPath, [execPath, ...execArgv, limit, ...argv.slice(1)], variables);
+  // As in the launcher, for a main.js that was started directly.
+  const usual = { UV_THREADPOOL_SIZE: '8', MALLOC_ARENA_MAX: '2' };
+  const variables = { ...usual, ...(limitBytes <= smallBytes && frugalMalloc), ...env };
+  execve(execPath, [execPath, ...execArgv, ...flags, ...argv.slice(1)], variables);
 }
 
 /** For a process with a store. With less memory the kernel would kill it under its first load, and all members together. */

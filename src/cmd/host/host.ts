@@ -25,7 +25,8 @@ import { WallTime } from '../../telemetry/wall-time.js';
 import { type ProtocolVersion, protocolVersion } from '../../wire/protocol-version.js';
 import type { TelemetryFlags } from '../flags/role-flags.js';
 import { clientAuthOf, type TlsFlags } from '../flags/tls-flags.js';
-import { fatal, optimizeEarly } from '../terminal/process.js';
+import { fatal } from '../terminal/process.js';
+import { tuneV8 } from '../v8/tuning.js';
 import { ConnectionLimit, descriptorsMax } from './connection-limit.js';
 import { directories } from './directories.js';
 import { type ExtraListenFlags, listenForClients } from './extra-addresses.js';
@@ -48,7 +49,7 @@ export interface HostOptions {
 
 /** The host of a real process: its sockets, disks, clock, certificates and log. Throws BAD_REQUEST. */
 export function realHost(options: HostOptions): ProcessHost & { readonly network: SocketNetwork } {
-  optimizeEarly();
+  tuneV8('server');
   const { role, flags, protocol = protocolVersion } = options;
   const telemetry = startTelemetry(options);
   const { log, metrics } = telemetry;

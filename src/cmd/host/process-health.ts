@@ -5,9 +5,10 @@ import type { Clock } from '../../base/clock.js';
 import { heapBudgetBytes } from '../../base/memory-bounds.js';
 import { heapFullShare, memoryLimitBytes } from '../../base/process-usage.js';
 import type { ProcessHealth } from '../../gen/keychaindb/v1/coordinator.js';
+import { streamHeapBytes } from '../../net/http2/server.js';
 import type { Certificates } from '../../net/tls/certificates.js';
 import type { MetricTable } from '../../telemetry/metrics.js';
-import { collect } from '../terminal/heap.js';
+import { collect } from '../v8/heap.js';
 import type { ConnectionLimit } from './connection-limit.js';
 import { heapBytesMax } from './heap-limit.js';
 
@@ -63,7 +64,7 @@ export function processHealth(sources: HealthSources): () => ProcessHealth {
 
 /** The heap after the last full collection. Its present size says little: most of that may be garbage. */
 class LiveHeap {
-  readonly bytesMax = Math.min(heapBytesMax(), heapBudgetBytes(memoryLimitBytes()));
+  bytesMax = allowedHeapBytes();
   #bytes = 0;
   /** After the collection before the last one. */
   #bytesBefore = 0;
@@ -76,6 +77,7 @@ class LiveHeap {
         .map((entry) => (entry as { detail?: { kind: number } }).detail?.kind);
       if (!kinds.includes(constants.NODE_PERFORMANCE_GC_MAJOR)) return;
       [this.#bytesBefore, this.#bytes] = [this.#bytes, oldBytes()];
+      this.bytesMax = allowedHeapBytes();
     }).observe({ entryTypes: ['gc'] });
   }
 
@@ -92,6 +94,12 @@ class LiveHeap {
     }
     return isUnconfirmed ? Math.floor(fullBytes) - 1 : this.#bytes;
   }
+}
+
+/** Open streams have their own bound, and come on top of the budget: one client's backlog must not get the writes of others refused. */
+function allowedHeapBytes(): number {
+  const ofStreams = Math.floor(streamHeapBytes() / heapFullShare);
+  return Math.min(heapBytesMax(), heapBudgetBytes(memoryLimitBytes()) + ofStreams);
 }
 
 function oldBytes(): number {

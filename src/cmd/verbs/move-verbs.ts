@@ -14,7 +14,8 @@ import { openWithoutEtcd, switchToEtcd, switchToKeychainDB } from '../../move/sw
 import { type Exit, type FlagsOf, group } from '../flags/command.js';
 import { hostPorts } from '../flags/parsers.js';
 import { print, table } from '../terminal/output.js';
-import { optimizeEarly, stopSignal } from '../terminal/process.js';
+import { stopSignal } from '../terminal/process.js';
+import { tuneV8 } from '../v8/tuning.js';
 import { clientCommand } from './client-command.js';
 import { etcdAddressOf, etcdLoginFlags } from './etcd-login.js';
 
@@ -73,7 +74,7 @@ const followVerb = clientCommand('follow', {
     },
   },
   run: (client, _, flags) => {
-    optimizeEarly();
+    tuneV8('server');
     return withStores(client, flags, (options) => follow(options, flags.etcdIsClosed === true));
   },
 });

@@ -98,6 +98,8 @@ export interface ServersOptions {
   /** Flags and variables of every server, also of later ones. */
   readonly flags?: readonly string[];
   readonly env?: NodeJS.ProcessEnv;
+  /** The servers size their heaps as those of users do (src/cmd/host/heap-limit.ts), but do not notice if this process dies. */
+  readonly withoutIpc?: boolean;
   /** Another main.js, or another etcd than $ETCD or the one on the PATH. */
   readonly program?: string | undefined;
   /** TLS with certificates on both sides, for clients and between the servers. */
@@ -486,7 +488,7 @@ export class Lab {
     const [command = '', ...args] = [...wrapper, ...argv, ...group, ...flags];
     const log = output ?? openSync(join(this.dir, `${id}.log`), 'a');
     const child = spawn(command, args, {
-      stdio: ['ignore', log, log, 'ipc'],
+      stdio: ['ignore', log, log, this.#options.withoutIpc === true ? 'ignore' : 'ipc'],
       env: { ...threadPool, ...process.env, ...this.#options.env, ...env },
       detached,
     });

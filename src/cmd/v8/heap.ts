@@ -1,8 +1,8 @@
 import { constants, PerformanceObserver, performance } from 'node:perf_hooks';
-import { getHeapStatistics } from 'node:v8';
+import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
+import { smallBytes } from '../../base/memory-bounds.js';
 import { systemUsage } from '../../base/process-usage.js';
-import { setV8Flags } from './process.js';
 
 /*
  * Sizes V8's heap by the work (decision 62). Left alone, V8 doubles the young generation whenever enough objects have survived in all,
@@ -39,6 +39,11 @@ const calmGapMs = 60_000;
 const newBufferBytesMax = 12 << 20;
 const pollMs = 20;
 const quietPollsMax = 50;
+/**
+ * The same beside a large index, if the memory allows. Buffers that meet two collections grow old, and cause full ones, which visit
+ * every key.
+ */
+const patientBufferBytesMax = 28 << 20;
 /** A collection for the sake of old buffers needs a heap up to this size, and so many idle milliseconds since the last full one. */
 const smallHeapBytes = 64 << 20;
 const idleMsMin = 10_000;
@@ -143,6 +148,14 @@ export class HeapPolicy {
   }
 }
 
+/** A flag on the command line of Node wins. */
+export function setV8Flags(flags: readonly string[]): void {
+  for (const flag of flags) {
+    const [name = ''] = flag.replace(/^--(no-)?/, '').split('=');
+    if (!process.execArgv.some((word) => word.includes(`-${name}`))) setFlagsFromString(flag);
+  }
+}
+
 let gc: ((isYoung?: true) => void) | undefined;
 
 /** Collects garbage now. */
@@ -170,11 +183,12 @@ function bufferCollector(): () => void {
   let leastBytes = Number.POSITIVE_INFINITY;
   let quietPolls = 0;
   const poll = (): void => {
-    const bytes = getHeapStatistics().external_memory;
+    const { external_memory: bytes, used_heap_size: heapBytes } = getHeapStatistics();
+    const isPatient = heapBytes > smallHeapBytes && systemUsage.limitBytes > smallBytes;
     // V8 frees the buffers in another thread, so the result of a collection shows only at a later poll.
     leastBytes = Math.min(leastBytes, bytes);
     quietPolls += 1;
-    if (bytes - leastBytes > newBufferBytesMax) {
+    if (bytes - leastBytes > (isPatient ? patientBufferBytesMax : newBufferBytesMax)) {
       collect('young');
       [leastBytes, quietPolls] = [bytes, 0];
     } else if (quietPolls >= quietPollsMax) {
@@ -223,6 +237,4 @@ export function sizeHeapByWork(): void {
       startFullCollection();
     }
   }).observe({ entryTypes: ['gc'] });
-  // Node's pool of 8 KiB holds three values of Kubernetes, and each new pool is work for the collector.
-  Buffer.poolSize = 64 << 10;
 }
