@@ -1,12 +1,13 @@
 import { noBytes } from '../base/bytes.js';
 import { keyAfter } from '../base/key-order.js';
 import type {
+  KeyChange,
   Keys,
   RangeRequest as PageRequest,
   RangeEntry,
   TxnObject,
 } from '../gen/keychaindb/v1/kv.js';
-import type { KeyValue } from '../gen/mvccpb/kv.js';
+import { type Event, type KeyValue, Event_EventType as Type } from '../gen/mvccpb/kv.js';
 import { etcdError } from './errors.js';
 
 /** A key, or a range of keys, as requests of etcd name it. */
@@ -87,3 +88,18 @@ export const plainPage: PageRequest = {
   node: '',
   local: false,
 };
+
+export function eventOf(change: KeyChange): Event {
+  const { key, revision, deleted, previous } = change;
+  const prevKv = previous && keyValueOf(key, previous);
+  if (!deleted) return { type: Type.PUT, kv: keyValueOf(key, change), prevKv };
+  const kv = {
+    key,
+    createRevision: 0,
+    modRevision: revision,
+    version: 0,
+    value: noBytes,
+    lease: '0',
+  };
+  return { type: Type.DELETE, kv, prevKv };
+}

@@ -1,6 +1,6 @@
 import { status } from '@grpc/grpc-js';
 import { equalBytes } from '../base/bytes.js';
-import { valueBytesMaxDefault } from '../base/limits.js';
+import { deadlineMsMax, valueBytesMaxDefault } from '../base/limits.js';
 import { type OperationLimits, pageBytesMax } from '../data/limits.js';
 import { KVService } from '../gen/etcdserverpb/kv.js';
 import { LeaseService } from '../gen/etcdserverpb/lease.js';
@@ -17,6 +17,7 @@ import type { Acceptor, Channel, ChannelHandler } from '../wire/channel.js';
 import { authTranslations } from './auth.js';
 import { EtcdCall, type EtcdContext, type Translation, translation } from './call.js';
 import { type ClusterOptions, clusterTranslations } from './cluster.js';
+import type { PreviousValues } from './deferred-events.js';
 import { lengthOf, type Piece, partsOf } from './encoded.js';
 import { EtcdError, etcdError, toEtcdError } from './errors.js';
 import { isOneKey } from './keys.js';
@@ -72,7 +73,11 @@ export function etcdMethods(context: EtcdContext, options: EtcdOptions): readonl
     ),
     streamMethod(
       { ...WatchService.watch, responsePieces: watchResponsePieces },
-      led(acceptWatches({ watches, clock, begin, progressNotifyMs })),
+      (call, channel) => {
+        const previousValues = previousValuesFor(context, call, channel.token);
+        const accept = acceptWatches({ watches, clock, begin, progressNotifyMs, previousValues });
+        return led(accept)(call, channel);
+      },
     ),
     streamMethod(LeaseService.leaseKeepAlive, (call, channel) => {
       const renewal = (token?: string): EtcdCall => new EtcdCall(context, token, undefined, call);
@@ -86,6 +91,19 @@ export function etcdMethods(context: EtcdContext, options: EtcdOptions): readonl
     counted.map(({ counts }) => counts),
   );
   return counted.map(({ method }) => method);
+}
+
+/** Undefined: the transport of this watch can't send a message in parts. */
+function previousValuesFor(
+  context: EtcdContext,
+  call: Call,
+  token: string | undefined,
+): PreviousValues | undefined {
+  if (call.transport !== 'grpc') return undefined;
+  return {
+    begin: () => new EtcdCall(context, token, deadlineMsMax, call),
+    reserve: (bytes) => call.connection.budget.streams.reserve(call, bytes, deadlineMsMax),
+  };
 }
 
 const probedKey = Buffer.from('health');

@@ -256,7 +256,8 @@ function* groupsOf(entries: readonly RangeEntry[]): Iterable<readonly RangeEntry
   yield group;
 }
 
-function encodedBytes(entry: RangeEntry): number {
+/** Of a KeyValue as a field of another message, with its value. */
+export function encodedBytes(entry: RangeEntry): number {
   const { key, value, valueBytes = value.length, revision, createRevision, version, lease } = entry;
   const ofLease = lease === undefined ? 0 : 1 + Math.ceil(BigInt(lease).toString(2).length / 7);
   const ofNumbers = numberBytes(revision) + numberBytes(createRevision) + numberBytes(version);

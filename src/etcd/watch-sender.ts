@@ -1,6 +1,7 @@
 import { KeychainError } from '../base/errors.js';
 import { memoryBounds } from '../base/memory-bounds.js';
 import type { WatchResponse } from '../gen/etcdserverpb/watch.js';
+import type { EncodedMessage } from '../rpc/method.js';
 import { type Channel, channelQueueMax } from '../wire/channel.js';
 import { SendWindow, type WatchMemory } from '../wire/send-window.js';
 
@@ -12,6 +13,8 @@ const answerBytes = 256;
 /** Answers that may wait besides those in the channel: a client may open, or end, all its watches at once. */
 const backlogMax = 524_288;
 
+type Answer = WatchResponse | EncodedMessage;
+
 /** A watch that can pause while its client doesn't keep up. */
 export interface Pausable {
   resume(): void;
@@ -19,17 +22,17 @@ export interface Pausable {
 
 /** Sends answers to the watches of one client, and decides which of them pause while the client doesn't keep up. */
 export class WatchSender {
-  readonly #channel: Channel<WatchResponse>;
+  readonly #channel: Channel<Answer>;
   readonly #memory: WatchMemory;
   readonly #window: SendWindow;
   #gatheredBytes = 0;
   /** For these the channel had no room. */
-  readonly #backlog: WatchResponse[] = [];
+  readonly #backlog: Answer[] = [];
   /** Since the stream became full: the bytes that each watch has wanted to send, and the watches that were refused. */
   readonly #wanted = new Map<Pausable, number>();
   readonly #paused = new Set<Pausable>();
 
-  constructor(channel: Channel<WatchResponse>, memory: WatchMemory) {
+  constructor(channel: Channel<Answer>, memory: WatchMemory) {
     const backlog = this.#backlog;
     const outlet = {
       drained: () => this.#drained(),
@@ -74,7 +77,7 @@ export class WatchSender {
   }
 
   /** @param bytes of the changes in the message */
-  send(message: WatchResponse, bytes = 0): void {
+  send(message: Answer, bytes = 0): void {
     if (this.#channel.isClosed) return;
     if (this.#backlog.length > 0 || !this.#channel.send(message)) this.#backlog.push(message);
     if (this.#backlog.length > backlogMax) {

@@ -10,6 +10,7 @@ import type { Keys, WatchStart } from '../gen/keychaindb/v1/kv.js';
 import type { ClientWatches } from '../retry/watches.js';
 import type { Acceptor, Channel, ChannelHandler } from '../wire/channel.js';
 import type { EtcdCall } from './call.js';
+import type { PreviousValues } from './deferred-events.js';
 import { etcdError, failStream, isAboutUser, reasonOf, refusalText } from './errors.js';
 import { type AskedKeys, isEmptyRange, isOneKey, rangeOf } from './keys.js';
 import { lacksLeader, newestRevision } from './revision.js';
@@ -31,6 +32,8 @@ export interface WatchStreamOptions {
   readonly progressNotifyMs?: number | undefined;
   /** Begins a call for a question of the stream. */
   begin(token: string | undefined): EtcdCall;
+  /** Absent: the transport can't send a message in parts. */
+  readonly previousValues?: PreviousValues | undefined;
 }
 
 /** Serves watches to clients of etcd. */
@@ -151,12 +154,15 @@ class WatchStream implements ChannelHandler<WatchRequest> {
     }
     const id = this.#idFor(request);
     this.#sender.send({ ...answerOf(header, id), created: true });
+    const start = startOf(request, request.startRevision || newest + 1, call.token);
+    const previousValues = request.prevKv ? this.#options.previousValues : undefined;
     const watcher = new Watcher({
       id,
       request,
       newest,
       watches: this.#options.watches,
-      start: startOf(request, request.startRevision || newest + 1, call.token),
+      start: previousValues ? { ...start, deferPrevious: true } : start,
+      previousValues,
       sender: this.#sender,
       header: (revision) => {
         this.#newest = Math.max(this.#newest, revision);

@@ -1,14 +1,19 @@
-import { noBytes } from '../base/bytes.js';
 import type { KeychainError } from '../base/errors.js';
 import type { ResponseHeader } from '../gen/etcdserverpb/header.js';
 import { type WatchCreateRequest, WatchResponse } from '../gen/etcdserverpb/watch.js';
 import type { KeyChange, WatchStart } from '../gen/keychaindb/v1/kv.js';
-import { type Event, Event_EventType as Type } from '../gen/mvccpb/kv.js';
+import type { Event } from '../gen/mvccpb/kv.js';
 import type { OpenWatch, Watching, WatchReader } from '../retry/watches.js';
 import { onceForItems, sharingList, unsharedBytesMax } from '../wire/shared-encoding.js';
 import { byRevision, bytesOfChanges, partsOf } from '../wire/watch-parts.js';
+import {
+  deferredAnswers,
+  fullBytesOf,
+  isDeferred,
+  type PreviousValues,
+} from './deferred-events.js';
 import { isAboutUser, refusalText, toEtcdError } from './errors.js';
-import { keyValueOf } from './keys.js';
+import { eventOf } from './keys.js';
 import type { Positioned } from './stream-progress.js';
 import type { WatchSender } from './watch-sender.js';
 
@@ -24,6 +29,8 @@ export interface WatcherOptions {
   /** The newest revision when the watch began. */
   readonly newest: number;
   readonly sender: WatchSender;
+  /** Present if `start` lets the node defer them. */
+  readonly previousValues?: PreviousValues | undefined;
   header(revision: number): ResponseHeader;
   /** The client may resume the watch behind this revision. */
   sent(revision: number): void;
@@ -164,9 +171,15 @@ export class Watcher implements WatchReader, Positioned {
   }
 
   #send(changes: readonly KeyChange[], revision: number): void {
-    const { id, request, header, sender, sent } = this.#options;
+    const { id, request, header, sender, sent, previousValues } = this.#options;
     this.#isBusy = true;
     sent(changes.at(-1)?.revision ?? 0);
+    if (previousValues !== undefined && changes.some(isDeferred)) {
+      const answer = answerOf(header(revision), id);
+      for (const message of deferredAnswers(answer, changes, previousValues, request.fragment))
+        sender.send(message, message.bytes);
+      return;
+    }
     const bytes = bytesOfChanges(changes);
     if (!request.fragment || bytes <= fragmentBytesMax) {
       const events = bytes > unsharedBytesMax ? sharedEvents(changes) : changes.map(eventOf);
@@ -201,7 +214,7 @@ export class PastChanges {
   add(changes: readonly KeyChange[]): readonly (readonly KeyChange[])[] {
     const full: (readonly KeyChange[])[] = [];
     for (const group of byRevision(changes)) {
-      const bytes = bytesOfChanges(group.changes);
+      const bytes = group.changes.reduce((sum, change) => sum + fullBytesOf(change), 0);
       const isFull = this.#revisions === revisionsMax || this.#bytes + bytes > bytesMax;
       if (isFull && !this.isEmpty) full.push(this.take());
       for (const change of group.changes) this.#changes.push(change);
@@ -247,21 +260,6 @@ const eventBytes = 32;
 
 function bytesOfEvent({ kv, prevKv }: Event): number {
   return eventBytes + (kv?.key.length ?? 0) + (kv?.value.length ?? 0) + (prevKv?.value.length ?? 0);
-}
-
-function eventOf(change: KeyChange): Event {
-  const { key, revision, deleted, previous } = change;
-  const prevKv = previous && keyValueOf(key, previous);
-  if (!deleted) return { type: Type.PUT, kv: keyValueOf(key, change), prevKv };
-  const kv = {
-    key,
-    createRevision: 0,
-    modRevision: revision,
-    version: 0,
-    value: noBytes,
-    lease: '0',
-  };
-  return { type: Type.DELETE, kv, prevKv };
 }
 
 /** Cuts an answer between its events. All parts but the last say that another one follows. */

@@ -47,3 +47,29 @@ t.test('the previous values of a block leave in several messages', async (t) => 
     keys.map((key, at) => `${10 + at} -${key}`),
   );
 });
+
+t.test('a watch that can read previous values itself gets their sizes', async (t) => {
+  const node = await openNode({ heldBytes: () => 0, limitBytes: 0 });
+  for (let key = 0; key < 13; key += 1) node.write(`${key}`, 'v'.repeat(MiB));
+  await node.commit();
+  const client = streamAt(node);
+  const deferring = { previous: true, deferPrevious: true };
+  await client.start(deferring, { id: 2, previous: true }, { id: 3 });
+  node.deleteAll();
+  for (const value of ['old', 'new']) node.write('k', value);
+  await node.commit();
+  const changes = client.channel.sent.flatMap(({ ids, changes }) =>
+    ids.includes(1) ? changes : [],
+  );
+  t.same(
+    changes.map(({ previous, previousBytes }) => [previous?.value.length, previousBytes]),
+    [...Array(13).fill([0, MiB]), [undefined, undefined], [3, undefined]],
+  );
+  t.equal(node.history.holds.oldest(0), 14, 'their state stays for it');
+  t.equal(client.error(2)?.reason, 'COMPACTED');
+  t.equal(client.told(3).length, 15);
+
+  node.state.ledger.historyFrom = 15;
+  await client.start({ ...deferring, id: 4, revision: 15 });
+  t.equal(client.error(4)?.reason, 'COMPACTED', 'it could not read a compacted state');
+});

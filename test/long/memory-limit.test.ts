@@ -15,7 +15,7 @@ const options = { skip: process.getuid?.() !== 0 && 'needs root, for cgroups', t
 function limitedTo(t: Test, mebibytes: number) {
   t.teardown(cleanUp);
   const placeOf = () => ({ wrapper: withMemoryCap(mebibytes << 20) });
-  return planLab(t, { count: 1, placeOf, env: { MALLOC_ARENA_MAX: '2' } });
+  return planLab(t, { count: 1, placeOf, withoutIpc: true, env: { MALLOC_ARENA_MAX: '2' } });
 }
 
 t.test('a server refuses a limit that is too small', options, async (t) => {
@@ -45,32 +45,46 @@ t.test('a server refuses new keys before they outgrow its memory', options, asyn
   await t.resolves(until('writes resume', () => client.put('after', '')));
 });
 
-t.test('a deletion ends only the watch whose events exceed the memory', options, async (t) => {
-  const lab = await limitedTo(t, 256);
-  await lab.launch();
-  const client = lab.client({ timeoutMs: 20_000 });
-  const value = randomBytes(1 << 20);
-  for (let key = 0; key < 80; key += 1) await client.put(`a/${key < 3 ? 'few' : ''}/${key}`, value);
-  const etcd = new EtcdClient(lab.named('s1').grpc);
-  t.teardown(() => etcd.close());
-  const watch = async (prefix: string, prev_kv: boolean) => {
-    const stream = etcd.open('Watch');
-    const [key, range_end] = [Buffer.from(`${prefix}/`), Buffer.from(`${prefix}0`)];
-    stream.send({ create_request: { key, range_end, prev_kv } });
-    await stream.read(1);
-    return stream;
-  };
-  const streams = [await watch('a', true), await watch('a', false), await watch('a/few', true)];
-  const { revision } = await client.txn({ success: [{ deleteRange: { prefix: 'a/' } }] });
-  const [all, keys, few] = (await Promise.all(streams.map((each) => each.read(1)))).flat();
-  t.match(all, { canceled: true, compact_revision: `${revision + 1}`, events: { length: 0 } });
-  t.match(keys, { canceled: false, events: { length: 80 } });
-  const { events } = few as { events: { prev_kv: { value: Buffer } }[] };
-  t.same(
-    events.map(({ prev_kv }) => value.equals(prev_kv.value)),
-    [true, true, true],
-  );
-});
+t.test(
+  'a watch gets the previous values of a deletion that exceed the memory',
+  options,
+  async (t) => {
+    const lab = await limitedTo(t, 256);
+    await lab.launch();
+    const client = lab.client({ timeoutMs: 20_000 });
+    const value = randomBytes(1 << 20);
+    for (let key = 0; key < 280; key += 1)
+      await client.put(`a/${key < 3 ? 'few' : ''}/${key}`, value);
+    const etcd = new EtcdClient(lab.named('s1').grpc);
+    t.teardown(() => etcd.close());
+    const watch = async (prefix: string, prev_kv: boolean) => {
+      const stream = etcd.open('Watch');
+      const [key, range_end] = [Buffer.from(`${prefix}/`), Buffer.from(`${prefix}0`)];
+      stream.send({ create_request: { key, range_end, prev_kv } });
+      await stream.read(1);
+      return stream;
+    };
+    const streams = [await watch('a', true), await watch('a', false), await watch('a/few', true)];
+    const { revision } = await client.txn({ success: [{ deleteRange: { prefix: 'a/' } }] });
+    await client.put('a/next', '');
+    const [[all, next] = [], [keys] = [], [few] = []] = await Promise.all(
+      streams.map((each, at) => each.read(at === 0 ? 2 : 1)),
+    );
+    const rightValues = (answer: unknown): number =>
+      (answer as { events: { prev_kv: { value: Buffer } }[] }).events.filter(({ prev_kv }) =>
+        value.equals(prev_kv.value),
+      ).length;
+    t.same([all, few].map(rightValues), [280, 3]);
+    t.match(keys, { canceled: false, events: { length: 280 } });
+    t.match(next, { header: { revision: `${revision + 1}` } }, 'and goes on');
+    await t.rejects(
+      client.watch({ prefix: 'a/', previous: true, revision })[Symbol.asyncIterator]().next(),
+      {
+        message: /delete less at once/,
+      },
+    );
+  },
+);
 
 t.test(
   'no list of all keys ends a server whose index fills much of its memory',

@@ -3,6 +3,7 @@ import { Tickets } from '../../src/auth/tickets.js';
 import { tokenTtlMsDefault } from '../../src/auth/token.js';
 import { noBytes } from '../../src/base/bytes.js';
 import { commitThrough, cutSuffix, stageBlock } from '../../src/chain/ledger/fold.js';
+import type { Ledger } from '../../src/chain/ledger/ledger.js';
 import type { ChainInput } from '../../src/chain/protocol/inputs.js';
 import { startState } from '../../src/chain/protocol/start.js';
 import { CommitChanges } from '../../src/chain/store/node-log.js';
@@ -11,7 +12,9 @@ import { VersionStore } from '../../src/chain/store/version-store.js';
 import { Watches } from '../../src/chain/watches/watches.js';
 import type { KeyValue } from '../../src/data/key-value.js';
 import { deletion, put } from '../../src/data/put.js';
-import { revisionAfter } from '../../src/data/records.js';
+import { type LogRecord, revisionAfter } from '../../src/data/records.js';
+import { txnRequestOf } from '../../src/data/transaction.js';
+import { txn } from '../../src/data/txn.js';
 import {
   type KeyChange,
   type WatchRequest,
@@ -35,7 +38,21 @@ const limits = { keyBytesMax: 64, valueBytesMax: 1 << 20 };
 
 const give = (): void => undefined;
 
-export async function openNode() {
+function blockOf(ledger: Ledger, records: readonly LogRecord[]) {
+  let { revision } = ledger;
+  const entries = records.map((record, place): Envelope => {
+    revision = revisionAfter(revision, record);
+    const index = ledger.last.index + 1 + place;
+    const payload = ChainRecord.encode({ record }).finish();
+    return {
+      ...{ generation: 1, index, at: index, request: undefined, trace: new Uint8Array(0) },
+      ...{ payload, revision, checksum: payloadChecksum(payload), isGroup: false },
+    };
+  });
+  return encodeBlock({ chainId: 1, previous: ledger.last, entries });
+}
+
+export async function openNode(usage?: { heldBytes(): number; limitBytes: number }) {
   const fatal = (error: unknown) => t.fail(String(error));
   const { log } = await openLog({ engine: new MemoryEngine(), fatal });
   const clock = new ManualClock();
@@ -47,16 +64,27 @@ export async function openNode() {
   const toCore = (input: ChainInput): void =>
     input.type === 'DamageFound' ? void t.fail(input.what) : give();
   const tickets = new Tickets(() => state.ledger, clock, tokenTtlMsDefault);
-  const watches = new Watches({ state, log, history, clock, tickets, give: toCore });
+  const watches = new Watches({ state, log, history, clock, tickets, usage, give: toCore });
   const { ledger } = state;
   const objects = new Map<string, KeyValue>();
 
+  const stage = (records: readonly LogRecord[]): void => {
+    const block = blockOf(ledger, records);
+    log.append([block], [], versionRecordsOf);
+    stageBlock(ledger, block);
+  };
+  /** One entry deletes all keys. */
+  const deleteAll = (): void => {
+    const request = txnRequestOf({ success: [{ deleteRange: { prefix: '' } }] });
+    stage([txn.decide(request, ledger.revision + 1, { keys: keysOfMap(objects) }, limits).record]);
+    objects.clear();
+  };
   /** Puts values, or deletes keys: an entry each. The block is staged. */
   const writeAll = (
     all: readonly (readonly [name: string, value?: string | undefined])[],
   ): void => {
     let { revision } = ledger;
-    const entries = all.map(([name, value], place): Envelope => {
+    const records = all.map(([name, value], place) => {
       const key = Buffer.from(name);
       const found = { keys: keysOfMap(objects) };
       const { record } =
@@ -72,15 +100,9 @@ export async function openNode() {
       const index = ledger.last.index + 1 + place;
       if (record.$case !== 'put') objects.delete(name);
       else objects.set(name, { ...record.value, modRevision: revision, index });
-      const payload = ChainRecord.encode({ record }).finish();
-      return {
-        ...{ generation: 1, index, at: index, request: undefined, trace: new Uint8Array(0) },
-        ...{ payload, revision, checksum: payloadChecksum(payload), isGroup: false },
-      };
+      return record;
     });
-    const block = encodeBlock({ chainId: 1, previous: ledger.last, entries });
-    log.append([block], [], versionRecordsOf);
-    stageBlock(ledger, block);
+    stage(records);
   };
   const write = (name: string, value?: string): void => writeAll([[name, value]]);
   /** Everything in the log is on the disk. */
@@ -101,7 +123,7 @@ export async function openNode() {
     log.cut(ledger.watermark);
     cutSuffix(ledger, ledger.watermark);
   };
-  return { clock, state, log, history, watches, write, writeAll, sync, commit, cut };
+  return { clock, state, log, history, watches, write, writeAll, deleteAll, sync, commit, cut };
 }
 
 type Node = Awaited<ReturnType<typeof openNode>>;

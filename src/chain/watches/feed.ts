@@ -36,8 +36,8 @@ export type ClientWatch = Watch<Reader>;
 export interface FeedOptions {
   readonly state: Pick<NodeState, 'ledger'>;
   readonly log: Pick<EventLog, 'read' | 'start'>;
-  readonly history: Pick<VersionStore, 'index' | 'replacedObject'>;
-  readonly clock: Pick<Clock, 'soon'>;
+  readonly history: Pick<VersionStore, 'index' | 'holds' | 'replacedObject' | 'whyUnreadable'>;
+  readonly clock: Pick<Clock, 'soon' | 'monotonic'>;
   readonly meter: WatchMeter;
   /** Absent: a revision may have any size. */
   readonly usage?: Pick<ProcessUsage, 'heldBytes' | 'limitBytes'> | undefined;
@@ -71,6 +71,8 @@ const deletionsAtOnce = 8_192;
 const matchesMax = 65_536;
 /** Bytes of previous values that are sent together; one revision may exceed this. Larger revisions are measured first. */
 const previousBytesMax = 2 << 20;
+/** Clients of gRPC take no message of 2 GiB. */
+const deferredBytesMax = 2_000 << 20;
 
 /**
  * One reader of the log for many watches. It stands at the end of a committed block, never behind a staged one: a cut may give the
@@ -131,49 +133,50 @@ export class Feed {
     const revision = this.#revision;
     let shares = new Shares(this.watches);
     let [last, sharedBytes] = [0, 0];
+    let deferred: ReadonlySet<ClientWatch> | undefined;
     for (const entry of entries) {
       const { changes, deletedRanges } = changesIn(entry);
       const bytes = this.#previousBytesOf(changes);
       const isLarge = deletedRanges.length > 0 || bytes > previousBytesMax;
       const isFull = shares.matches >= matchesMax || sharedBytes > previousBytesMax;
-      if (last > 0 && (isFull || isLarge)) {
-        await this.#send(shares.all(), last);
+      if (last > 0 && (isFull || isLarge || deferred !== undefined)) {
+        await this.#send(shares.all(deferred), last);
         await nextTurn(this.#options.clock);
         shares = new Shares(this.watches);
         [last, sharedBytes] = [0, 0];
       }
-      if (isLarge) await this.#endOversized(entry, changes, deletedRanges);
+      deferred = isLarge ? await this.#fit(entry, changes, deletedRanges) : undefined;
       sharedBytes += bytes;
       for (const range of deletedRanges) await this.#addDeletions(shares, entry, range);
       for (const change of changes) shares.add(change);
       if (changes.length + deletedRanges.length > 0) last = revisionOf(entry);
     }
-    await this.#send(shares.all(), revision);
+    await this.#send(shares.all(deferred), revision);
   }
 
   /** Bytes of the values that these changes have replaced, if any watch may want them. */
   #previousBytesOf(changes: readonly Change[]): number {
     if (this.watches.withPrevious === 0) return 0;
-    const { index } = this.#options.history;
+    const { rows } = this.#options.history.index;
     let bytes = 0;
-    for (const { name, write } of changes) {
-      const row = write.replaced === undefined ? noRow : index.find(name, write.replaced.revision);
-      if (row !== noRow) bytes += index.rows.valueBytes.of(row);
-    }
+    for (const change of changes) bytes += rows.valueBytes.of(this.#replacedRow(change));
     return bytes;
   }
 
-  /** Ends the watches whose events of this entry would not fit into memory. As after a compaction, their clients read the keys again. */
-  async #endOversized(
+  /**
+   * Makes the events of this entry fit into memory. Returns the watches that will read their previous values themselves. Other watches
+   * with too many bytes end: as after a compaction, their clients read the keys again.
+   */
+  async #fit(
     entry: Envelope,
     changes: readonly Change[],
     ranges: readonly DeletedRange[],
-  ): Promise<void> {
-    const { usage, history } = this.#options;
-    if (usage === undefined) return;
+  ): Promise<ReadonlySet<ClientWatch> | undefined> {
+    const { usage, history, state, clock } = this.#options;
+    if (usage === undefined) return undefined;
     const bytesMax = revisionBytesMax(usage.heldBytes(), usage.limitBytes);
     const events = ranges.reduce((sum, { keys }) => sum + keys, changes.length);
-    if (events * eventBytes + history.index.bytes <= bytesMax) return;
+    if (events * eventBytes + history.index.bytes <= bytesMax) return undefined;
     const revision = revisionOf(entry);
     const size = new RevisionSize(this.watches, revision);
     for (const change of changes) size.add(change.name, this.#previousBytesOf([change]));
@@ -182,11 +185,19 @@ export class Feed {
         size.add(name, history.index.rows.valueBytes.of(row)),
       );
     }
-    for (const { watch, bytes } of size.beyond(bytesMax)) {
+    const deferred = new Set<ClientWatch>();
+    const isReadable =
+      revision > state.ledger.historyFrom && history.whyUnreadable(revision - 1) === undefined;
+    for (const { watch, bytes, fitsWithoutValues } of size.beyond(bytesMax)) {
       // A client may have ended the watch meanwhile, and may use its id again.
       if (!this.watches.all.has(watch)) continue;
-      watch.reader.refuse(watch.id, oversized(revision, bytes, bytesMax));
+      const mayDefer = watch.deferPrevious === true && isReadable && bytes <= deferredBytesMax;
+      if (mayDefer && fitsWithoutValues) deferred.add(watch);
+      else watch.reader.refuse(watch.id, oversized(revision, bytes, bytesMax));
     }
+    if (deferred.size === 0) return undefined;
+    history.holds.add(revision - 1, clock.monotonic());
+    return deferred;
   }
 
   #addDeletions(shares: Shares<Reader>, entry: Envelope, range: DeletedRange): Promise<void> {
@@ -239,6 +250,7 @@ export class Feed {
     /** Readers share the messages' changes, too. */
     const shown = new Map<readonly Change[], readonly KeyChange[]>();
     const shownWithPrevious: typeof shown = new Map();
+    const shownDeferred: typeof shown = new Map();
     const traces = this.#traces;
     /** Of recorded writes. */
     const events = new Map<Envelope, number>();
@@ -249,7 +261,7 @@ export class Feed {
         for (const watch of watches) this.#postpone(watch, changes);
         continue;
       }
-      const known = share.previous ? shownWithPrevious : shown;
+      const known = share.isDeferred ? shownDeferred : share.previous ? shownWithPrevious : shown;
       const told =
         known.get(changes) ??
         (share.previous
@@ -276,11 +288,15 @@ export class Feed {
     watch.reader.postpone(watch);
   }
 
-  async #withPrevious({ changes }: Share): Promise<readonly KeyChange[]> {
+  async #withPrevious({ changes, isDeferred }: Share): Promise<readonly KeyChange[]> {
     const shown: KeyChange[] = [];
     for (let at = 0; at < changes.length; at += previousAtOnce) {
       if (at > 0) await nextTurn(this.#options.clock);
       const some = changes.slice(at, at + previousAtOnce);
+      if (isDeferred) {
+        shown.push(...some.map((change) => this.#withPreviousSize(change)));
+        continue;
+      }
       const found = some.map(
         ({ name, write }) =>
           write.replaced && this.#options.history.replacedObject(name, write.replaced),
@@ -289,6 +305,20 @@ export class Feed {
       shown.push(...some.map((change, i) => shownChange(change, this.#traces, previous[i])));
     }
     return shown;
+  }
+
+  #withPreviousSize(change: Change): KeyChange {
+    const { rows } = this.#options.history.index;
+    const row = this.#replacedRow(change);
+    if (row === noRow) return shownChange(change, this.#traces);
+    const shown = shownChange(change, this.#traces, rows.describe(row));
+    return { ...shown, previousBytes: rows.valueBytes.of(row) };
+  }
+
+  #replacedRow({ name, write: { replaced } }: Change): Row {
+    return replaced === undefined
+      ? noRow
+      : this.#options.history.index.find(name, replaced.revision);
   }
 }
 

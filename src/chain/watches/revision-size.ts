@@ -13,6 +13,14 @@ interface Size<W> {
   previousBytes: number;
 }
 
+/** A watch whose events do not fit. */
+export interface Oversized<W> {
+  readonly watch: W;
+  readonly bytes: number;
+  /** They would fit without their previous values. */
+  readonly fitsWithoutValues: boolean;
+}
+
 /**
  * The memory that the events of one revision would take. A client gets a revision whole (R24), and one small entry can delete any
  * amount of data. So the events are measured by the index before any of them is made.
@@ -43,25 +51,29 @@ export class RevisionSize<W extends Watch> {
     this.#bytes += most;
   }
 
-  /** The watches that must end, so that the events of the others fit. Those with the most bytes go first. */
-  beyond(bytesMax: number): readonly { readonly watch: W; readonly bytes: number }[] {
+  /** The watches that must give way, so that the events of the others fit. Those with the most bytes go first. */
+  beyond(bytesMax: number): readonly Oversized<W>[] {
     if (this.#bytes <= bytesMax) return [];
     const parts = [...this.#sizes.values()].flatMap((size) => [
       {
         watches: size.withPrevious,
         saved: size.previousBytes,
         bytes: size.bytes + size.previousBytes,
+        fitsWithoutValues: true,
       },
-      { watches: size.watches, saved: size.bytes, bytes: size.bytes },
+      { watches: size.watches, saved: size.bytes, bytes: size.bytes, fitsWithoutValues: false },
     ]);
     let left = parts.reduce((sum, { saved }) => sum + saved, 0);
-    const ended = new Map<W, number>();
-    for (const { watches, saved, bytes } of parts.sort((a, b) => b.bytes - a.bytes)) {
+    const found = new Map<W, Oversized<W>>();
+    for (const { watches, saved, bytes, fitsWithoutValues } of parts.sort(
+      (a, b) => b.bytes - a.bytes,
+    )) {
       if (left <= bytesMax) break;
       left -= saved;
-      for (const watch of watches) if (!ended.has(watch)) ended.set(watch, bytes);
+      for (const watch of watches)
+        found.set(watch, { watch, bytes: found.get(watch)?.bytes ?? bytes, fitsWithoutValues });
     }
-    return Array.from(ended, ([watch, bytes]) => ({ watch, bytes }));
+    return [...found.values()];
   }
 
   #sizeOf(same: ReadonlySet<W>): Size<W> {

@@ -11,6 +11,8 @@ export interface Watch<Reader = object> {
   readonly reader: Reader;
   readonly keys: WatchedKeys;
   readonly previous: boolean;
+  /** As in WatchStart. */
+  readonly deferPrevious?: boolean | undefined;
   readonly noPuts: boolean;
   readonly noDeletions: boolean;
   /** Names the user; absent: nobody has logged in. */
@@ -40,6 +42,8 @@ export interface Share<Reader = object> {
   readonly changes: readonly Change[];
   /** They get the replaced objects, too. */
   readonly previous: boolean;
+  /** Of those they get all but the values. */
+  readonly isDeferred: boolean;
 }
 
 /** The changes that an entry made, in order. The keys of its large deletions are only in the index. */
@@ -92,8 +96,11 @@ export class Shares<Reader extends object> {
     }
   }
 
-  /** A watch that came after a change was added must not want that change. */
-  all(): readonly Share<Reader>[] {
+  /**
+   * A watch that came after a change was added must not want that change.
+   * @param deferred the watches that get no previous values now
+   */
+  all(deferred?: ReadonlySet<Watch<Reader>>): readonly Share<Reader>[] {
     const readers = new Map<Reader, Map<string, Share<Reader>>>();
     for (const [same, places] of this.#places) {
       const known = new Map<number, Wanted>();
@@ -106,10 +113,20 @@ export class Shares<Reader extends object> {
           shares = new Map();
           readers.set(reader, shares);
         }
-        const name = previous ? `previous ${wanted.places}` : wanted.places;
+        const isDeferred = deferred?.has(watch) === true;
+        const name = previous
+          ? `${isDeferred ? 'deferred' : 'previous'} ${wanted.places}`
+          : wanted.places;
         const share = shares.get(name);
         if (share !== undefined) share.watches.push(watch);
-        else shares.set(name, { reader, watches: [watch], changes: wanted.changes, previous });
+        else
+          shares.set(name, {
+            reader,
+            watches: [watch],
+            changes: wanted.changes,
+            previous,
+            isDeferred,
+          });
       }
     }
     return [...readers.values()].flatMap((shares) => [...shares.values()]);

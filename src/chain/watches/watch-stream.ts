@@ -110,7 +110,7 @@ export class WatchStream implements ChannelHandler<WatchRequest>, Reader {
   }
 
   #start(start: WatchStart): void {
-    const { id, revision: next, previous, noPuts, noDeletions, token } = start;
+    const { id, revision: next, previous, deferPrevious, noPuts, noDeletions, token } = start;
     this.#hasStarted = true;
     const isUsed = this.#watches.has(id);
     const error = isUsed
@@ -122,7 +122,7 @@ export class WatchStream implements ChannelHandler<WatchRequest>, Reader {
     }
     const keys = watchedKeys(start);
     const isResumed = start.resumed === true && this.#options.isOfProxy;
-    const wanted = { keys, previous, noPuts, noDeletions, token, isResumed };
+    const wanted = { keys, previous, deferPrevious, noPuts, noDeletions, token, isResumed };
     const watch = { id, reader: this, ...wanted, next, hasBegun: false };
     this.#watches.set(id, watch);
     // Each watch that begins is answered.

@@ -503,6 +503,10 @@ export interface NodeVitals {
   readonly transferShare?:
     | number
     | undefined;
+  /** The time that the state transfer, or else the log that the node lacks, will still take; absent: not known. */
+  readonly catchUpLeftMs?:
+    | number
+    | undefined;
   /** As committed at this node, and the age of its `lag`. */
   readonly standby?: Standby | undefined;
   readonly standbyLagAgeMs?:
@@ -3528,6 +3532,9 @@ export const NodeVitals: MessageFns<NodeVitals> = {
     if (message.transferShare !== undefined) {
       writer.float(149, message.transferShare);
     }
+    if (message.catchUpLeftMs !== undefined) {
+      writer.uint32(424, message.catchUpLeftMs);
+    }
     if (message.standby !== undefined) {
       Standby.encode(message.standby, writer.fork(562)).join();
     }
@@ -3580,6 +3587,7 @@ export const NodeVitals: MessageFns<NodeVitals> = {
         dataBytes: 0,
         quotaBytes: 0,
         transferShare: undefined,
+        catchUpLeftMs: undefined,
         standby: undefined,
         standbyLagAgeMs: undefined,
         clientAuthUnset: undefined,
@@ -3758,6 +3766,14 @@ export const NodeVitals: MessageFns<NodeVitals> = {
             }
 
             message.transferShare = reader.float();
+            continue;
+          }
+          case 53: {
+            if (tag !== 424) {
+              break;
+            }
+
+            message.catchUpLeftMs = reader.uint32();
             continue;
           }
           case 70: {

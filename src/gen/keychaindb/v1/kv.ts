@@ -262,7 +262,10 @@ export interface TxnRequest {
   readonly compare: readonly Compare[];
   readonly success: readonly TxnOperation[];
   readonly failure: readonly TxnOperation[];
-  /** A read that does not fit into the answer gets `read_at` in its result. Otherwise it fails the transaction. */
+  /**
+   * A read that does not fit into the answer gets `read_at` in its result. Otherwise it fails the transaction. With this flag, the
+   * answer also has room for only 8,192 keys of ranges.
+   */
   readonly deferLargeReads?: boolean | undefined;
   readonly request: RequestId | undefined;
 }
@@ -456,7 +459,11 @@ export interface WatchStart {
     | boolean
     | undefined;
   /** A node has accepted this watch before, so the age of its token does not matter. Nodes believe only proxies. */
-  readonly resumed?: boolean | undefined;
+  readonly resumed?:
+    | boolean
+    | undefined;
+  /** If the previous values of a revision do not fit into the node's memory, name their sizes. Otherwise the watch ends with COMPACTED. */
+  readonly deferPrevious?: boolean | undefined;
 }
 
 export interface WatchResponse {
@@ -494,7 +501,11 @@ export interface KeyChange {
     | string
     | undefined;
   /** The trace context of the change, if its write is recorded: the span of the node that told of it. */
-  readonly trace?: Uint8Array | undefined;
+  readonly trace?:
+    | Uint8Array
+    | undefined;
+  /** The value of `previous` was left out (`defer_previous`), and has this size. Read it at the revision before this change. */
+  readonly previousBytes?: number | undefined;
 }
 
 /** Makes history begin at a revision: older states can't be read any more. */
@@ -3813,6 +3824,9 @@ export const WatchStart: MessageFns<WatchStart> = {
     if (message.resumed !== undefined) {
       writer.bool(80, message.resumed);
     }
+    if (message.deferPrevious !== undefined) {
+      writer.bool(88, message.deferPrevious);
+    }
     return writer;
   },
 
@@ -3836,6 +3850,7 @@ export const WatchStart: MessageFns<WatchStart> = {
         token: undefined,
         gather: undefined,
         resumed: undefined,
+        deferPrevious: undefined,
       } as any;
       while (reader.pos < end) {
         let tag = reader.buf[reader.pos] as number;
@@ -3920,6 +3935,14 @@ export const WatchStart: MessageFns<WatchStart> = {
             }
 
             message.resumed = reader.bool();
+            continue;
+          }
+          case 11: {
+            if (tag !== 88) {
+              break;
+            }
+
+            message.deferPrevious = reader.bool();
             continue;
           }
         }
@@ -4066,6 +4089,9 @@ export const KeyChange: MessageFns<KeyChange> = {
     if (message.trace !== undefined) {
       writer.bytes(74, message.trace);
     }
+    if (message.previousBytes !== undefined) {
+      writer.uint32(80, message.previousBytes);
+    }
     return writer;
   },
 
@@ -4088,6 +4114,7 @@ export const KeyChange: MessageFns<KeyChange> = {
         previous: undefined,
         lease: undefined,
         trace: undefined,
+        previousBytes: undefined,
       } as any;
       while (reader.pos < end) {
         let tag = reader.buf[reader.pos] as number;
@@ -4164,6 +4191,14 @@ export const KeyChange: MessageFns<KeyChange> = {
             }
 
             message.trace = reader.bytes();
+            continue;
+          }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.previousBytes = reader.uint32();
             continue;
           }
         }
