@@ -2,8 +2,8 @@ import { type Clock, waitAtMost } from './clock.js';
 
 /** Milliseconds of one rest at most. */
 const restMsMaxDefault = 1_000;
-/** Milliseconds of rest that each write of a client earns. */
-const restMsPerWrite = 10;
+/** Milliseconds of rest that each write of a client earns: about as long as the write takes. */
+const restMsPerWrite = 2;
 
 /**
  * Milliseconds to rest after a piece of work. A cluster of Kubernetes always has a few writes, and they must not slow a backup or a join.

@@ -91,10 +91,15 @@ export function progressText({ unit, count, total, from = 0, elapsedMs }: Measur
   if (total === undefined || count > total || perSecond <= 0) {
     return `${counted(count)} ${unit}, ${rate}`;
   }
-  const seconds = Math.ceil((total - count) / perSecond);
-  const left = seconds < 120 ? `${seconds} s` : `${Math.round(seconds / 60)} min`;
+  const left = leftText((total - count) / perSecond);
   const percent = Math.floor((100 * count) / total);
-  return `${counted(count)} of ${counted(total)} ${unit}, ${percent} %, ${rate}, ${left} left`;
+  return `${counted(count)} of ${counted(total)} ${unit}, ${percent} %, ${rate}, ${left}`;
+}
+
+/** "15 s left" */
+export function leftText(exactSeconds: number): string {
+  const seconds = Math.ceil(exactSeconds);
+  return seconds < 120 ? `${seconds} s left` : `${Math.round(seconds / 60)} min left`;
 }
 
 /** 1,234,567 */

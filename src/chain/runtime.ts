@@ -74,6 +74,7 @@ import { Links } from './streams/chain-streams.js';
 import { Heartbeats } from './streams/heartbeats.js';
 import { LinkProbes } from './streams/link-probes.js';
 import { Peers } from './streams/peers.js';
+import { TimeLeft } from './streams/time-left.js';
 import { Hops } from './telemetry/hops.js';
 import { NodeMeter } from './telemetry/meter.js';
 import { type NodeTelemetry, NodeTracing } from './telemetry/tracing.js';
@@ -191,6 +192,7 @@ export class NodeHandle {
   readonly #compaction: Compaction;
   readonly #scrubber: Scrubber;
   readonly #installer: Installer;
+  readonly #timeLeft = new TimeLeft();
   readonly #hops: Hops;
   readonly #hasher: StoreHasher;
   readonly #views: SeenViews;
@@ -505,6 +507,7 @@ export class NodeHandle {
     // A spread that adds fields would make new hidden classes for each heartbeat.
     const vitals = Object.assign(this.#vitals.report(now), spaceReport(state), {
       transferShare,
+      catchUpLeftMs: this.#timeLeft.estimate(this.links.backlog, now),
       links: this.#probes.report(),
       standby,
       standbyLagAgeMs: standby?.lag && Math.max(0, this.#options.clock.wall() - standby.lag.at),

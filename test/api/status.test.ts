@@ -183,11 +183,15 @@ t.test('the copies that wait are named, with how much they have', async (t) => {
 });
 
 t.test('a joining node shows how much of the data it has copied', async (t) => {
-  const vitals = { ...NodeVitals.decode(new Uint8Array(0)), transferShare: 0.25 };
+  const vitals = {
+    ...NodeVitals.decode(new Uint8Array(0)),
+    transferShare: 0.25,
+    catchUpLeftMs: 180_000,
+  };
   const nodes = [node('a'), node('b', { watermark: 0, lag: 12, vitals })];
   const screen = statusScreen(reportOf([serving('a'), memberOf('b', MemberState.SYNCING)], nodes));
   t.match(screen, 'copied 25 % of the data');
-  t.match(screen, '[######------------------] 25%');
+  t.match(screen, '[######------------------] 25%, about 3 min left');
 });
 
 t.test('of a process that is not heard nothing is claimed', async (t) => {

@@ -189,11 +189,11 @@ async function slowCopy(writes: number) {
 }
 
 t.test('a few writes cause only a short rest', async (t) => {
-  t.equal((await slowCopy(3)).restedMs, 30);
+  t.equal((await slowCopy(3)).restedMs, 6);
 });
 
 t.test('the rest after a slow page has a limit, and saves changes meanwhile', async (t) => {
-  const { cluster, parts, end, restedMs } = await slowCopy(2_000);
+  const { cluster, parts, end, restedMs } = await slowCopy(3_000);
   t.equal(restedMs, 5_000);
   t.ok(parts.length > 50, 'the changes are saved in many parts');
   t.same(restored(parts), cluster.at(end.revision));

@@ -92,12 +92,12 @@ function feeding(options: { written: number; isPaced: boolean; last?: number }) 
 }
 
 t.test('a member that catches up is fed for a fifth of the time while writes come', async (t) => {
-  const blocks = await feeding({ written: 10, isPaced: true }).during(2_000);
+  const blocks = await feeding({ written: 20, isPaced: true }).during(2_000);
   t.ok(blocks >= 38 && blocks <= 42, `${blocks} blocks of 10 ms in 2 s`);
 });
 
 t.test('a few writes cause only short rests', async (t) => {
-  t.equal(await feeding({ written: 1, isPaced: true }).during(2_000), 100);
+  t.equal(await feeding({ written: 5, isPaced: true }).during(2_000), 100);
 });
 
 t.test('where nobody writes it is fed without a rest', async (t) => {

@@ -109,6 +109,8 @@ export interface NodeRow {
   readonly residentBytes: number | null;
   /** From 0 to 1: how much of a state transfer the node has stored; `null`: it receives none. */
   readonly transferShare: number | null;
+  /** The time that the state transfer, or else the log that the node lacks, will still take; `null`: not known. */
+  readonly catchUpLeftMs: number | null;
   /** How the node is slower than its peers; `null` if it is not. */
   readonly slow: Slowness | null;
   /** RocksDB or LevelDB; `null` for a node that does not report it. */
@@ -277,6 +279,7 @@ function vitalsRow(vitals: NodeVitals | undefined) {
     engine: vitals?.engine ?? null,
     quarantined: vitals?.life?.copies ?? [],
     transferShare: vitals?.transferShare ?? null,
+    catchUpLeftMs: vitals?.catchUpLeftMs ?? null,
   };
 }
 

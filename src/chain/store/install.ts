@@ -94,16 +94,19 @@ export class Installer {
     }
   }
 
+  /** A chunk does not wait for the write of the one before, so many share a batch. The window of the link bounds them. */
   store(dial: number, chunk: SnapshotChunk): void {
     const { log, give, now } = this.#parts;
-    this.#then(dial, (install) => {
+    const chunks = chunk.sequence + 1;
+    this.#next(dial, (install) => {
       const wrong = faultOf(chunk, entryOf(install.base), chunk.sequence);
       if (wrong !== undefined) throw new KeychainError('CORRUPT', wrong);
       const ops = chunk.records.map((record) => this.#take(install, record));
       log.record(ops, { sync: false });
+      void log
+        .settled()
+        .then(() => this.#isNow(dial) && give({ type: 'ChunksStored', dial, chunks, now: now() }));
     });
-    const chunks = chunk.sequence + 1;
-    this.#then(dial, () => give({ type: 'ChunksStored', dial, chunks, now: now() }));
   }
 
   #take({ tally, records }: Install, record: SnapshotRecord): Put {
@@ -155,9 +158,14 @@ export class Installer {
 
   /** Runs `work` when the earlier steps are written, if the install of this dial still goes on. */
   #then(dial: number, work: (present: Install) => unknown): void {
+    this.#next(dial, () => this.#parts.log.settled());
+    this.#next(dial, work);
+  }
+
+  /** As `#then`, but the records of the earlier steps may still wait for the disk. */
+  #next(dial: number, work: (present: Install) => unknown): void {
     this.#work = this.#work
       .then(async () => {
-        await this.#parts.log.settled();
         const present = this.#present;
         if (present?.dial === dial) await work(present);
       })

@@ -25,6 +25,7 @@ import type { VersionStore } from '../store/version-store.js';
 import { FeedFaults } from './feed-faults.js';
 import { Forwarder } from './forwarder.js';
 import { SnapshotFeed } from './snapshot-feed.js';
+import type { Backlog } from './time-left.js';
 
 type LinkEffect = OfKind<
   ChainEffect,
@@ -51,6 +52,8 @@ interface UpStream {
   /** The last acknowledgment on this stream. */
   acknowledged: FollowAck | undefined;
   awaitsChannel: boolean;
+  /** The index through which the predecessor has committed, as far as it has said. */
+  committed: number;
 }
 
 /** Milliseconds before the link to a follower that can't be fed is closed: fewer than the follower waits before it reports this node. */
@@ -111,6 +114,16 @@ export class Links {
     return this.#feeds.get(this.#down)?.forwarder.windowBytes ?? 0;
   }
 
+  /** What the predecessor has committed, and this node lacks. */
+  get backlog(): Backlog | undefined {
+    const { up, ledger } = this.#parts.state;
+    if (up === undefined || this.#up?.dial !== up.dial) return undefined;
+    const { dial, install } = up;
+    return install === undefined
+      ? { dial, unit: 'entries', count: this.#up.committed - ledger.last.index }
+      : { dial, unit: 'chunks', count: install.chunks - install.stored };
+  }
+
   /** The followers get their next blocks after the present turn of the core, and not at all if that turn fails. */
   forward(): void {
     if (this.#feeds.size > 0) afterTurn(this.#pump);
@@ -161,7 +174,7 @@ export class Links {
         this.#parts.give({ type: 'UpLinkClosed', dial, now: this.#now() });
       },
     });
-    this.#up = { dial, channel, acknowledged: undefined, awaitsChannel: false };
+    this.#up = { dial, channel, acknowledged: undefined, awaitsChannel: false, committed: 0 };
     channel.send(hello);
   }
 
@@ -171,6 +184,7 @@ export class Links {
       this.#parts.give({ type: 'UpLinkBeat', dial, now: this.#now() });
       return;
     }
+    this.#up.committed = message.watermark?.index ?? this.#up.committed;
     const blocks: LogBlock[] = [];
     const chunks: SnapshotChunk[] = [];
     try {

@@ -2,6 +2,7 @@ import { archiveText } from '../../api/status/archive.js';
 import { copiesText } from '../../api/status/copies-text.js';
 import type { Problem } from '../../api/status/problems.js';
 import type { NodeRow, StatusReport } from '../../api/status/report.js';
+import { leftText } from '../../base/progress.js';
 import { columnsIn, cut, plain } from '../../base/terminal-text.js';
 import { table } from '../terminal/output.js';
 
@@ -133,13 +134,14 @@ function problemText(
   return lines.join('\n');
 }
 
-function progress({ watermark, lag, transferShare }: NodeRow): string {
+function progress({ watermark, lag, transferShare, catchUpLeftMs }: NodeRow): string {
   const done = Number(watermark ?? 0);
   const total = done + (lag ?? 0);
   const share = transferShare ?? (total === 0 ? 0 : done / total);
   const entries = transferShare === null ? `, ${done} of ${total} entries` : '';
+  const left = catchUpLeftMs ? `, about ${leftText(catchUpLeftMs / 1_000)}` : '';
   const bar = '#'.repeat(Math.floor(share * 24)).padEnd(24, '-');
-  return `  [${bar}] ${Math.floor(share * 100)}%${entries}`;
+  return `  [${bar}] ${Math.floor(share * 100)}%${entries}${left}`;
 }
 
 /** Breaks lines between words, never within quotes. @param continuation ends each line but the last */
