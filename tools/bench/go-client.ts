@@ -1,4 +1,4 @@
-/* Loads through etcd's Go client (load/main.go), with values of 2 KB. A wrong answer fails the load. */
+/* Loads through etcd's Go client (load/main.go). A wrong answer fails the load. */
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import type { Lab } from '../lab/processes/cluster.js';
@@ -11,6 +11,8 @@ export interface GoLoad {
   /** `work:requests in flight`, such as `put:128`. */
   readonly load: string;
   readonly keys: number;
+  /** Of a value; 2 KB by default. */
+  readonly bytes?: number | undefined;
   readonly seconds: number;
 }
 
@@ -29,12 +31,12 @@ export interface GoResult {
 
 export async function goClient(
   cluster: Lab,
-  { load, keys, seconds }: GoLoad,
-  moreFlags: Readonly<Record<string, number>> = {},
+  { load, keys, bytes = 2_000, seconds }: GoLoad,
+  moreFlags: Readonly<Record<string, number | string>> = {},
 ): Promise<GoResult> {
   const [work = '', inFlight = '1'] = load.split(':');
   const endpoints = cluster.processes.map(({ grpc }) => cluster.urlOf(grpc)).join();
-  const flags = { endpoints, work, 'in-flight': inFlight, keys, seconds, ...moreFlags };
+  const flags = { endpoints, work, 'in-flight': inFlight, keys, bytes, seconds, ...moreFlags };
   const command = [
     loadProgram(),
     ...flagsOf({ ...flags, ...(cluster.tls && filesOf(cluster, 'admin')) }),
@@ -60,20 +62,25 @@ export async function goClient(
 /** Writes the keys from number `first` on, until there are `keys`. */
 export function fill(
   cluster: Lab,
-  { keys, first = 0 }: { readonly keys: number; readonly first?: number },
+  { keys, bytes, first = 0 }: Pick<GoLoad, 'keys' | 'bytes'> & { readonly first?: number },
   { batch }: Settings,
 ): Promise<GoResult> {
   const load = `fill:${Math.max(16, Math.ceil(128 / batch))}`;
-  return goClient(cluster, { load, keys, seconds: 0 }, { first, batch });
+  return goClient(cluster, { load, keys, bytes, seconds: 0 }, { first, batch });
 }
 
 /** V8 compiles a path only when it is hot. Lone requests are too few for that, so many at a time go first. */
-export async function warmUp(cluster: Lab, { load, keys, seconds }: GoLoad): Promise<void> {
+export async function warmUp(cluster: Lab, { load, keys, bytes, seconds }: GoLoad): Promise<void> {
   if (seconds === 0) return;
   if (cluster.product === 'etcd') {
-    await goClient(cluster, { load, keys, seconds: Math.min(seconds, 0.3) });
+    await goClient(cluster, { load, keys, bytes, seconds: Math.min(seconds, 0.3) });
   } else if (/^(get|put|update):1$/.test(load)) {
-    await goClient(cluster, { load: load.replace(':1', ':16'), keys, seconds: (seconds * 2) / 3 });
-    await goClient(cluster, { load, keys, seconds: seconds / 3 });
-  } else await goClient(cluster, { load, keys, seconds });
+    await goClient(cluster, {
+      load: load.replace(':1', ':16'),
+      keys,
+      bytes,
+      seconds: (seconds * 2) / 3,
+    });
+    await goClient(cluster, { load, keys, bytes, seconds: seconds / 3 });
+  } else await goClient(cluster, { load, keys, bytes, seconds });
 }

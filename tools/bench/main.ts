@@ -3,6 +3,7 @@ import { parseArgs } from 'node:util';
 import { apiRows, apis } from './apis.js';
 import { costRows, costs } from './costs.js';
 import { growth, growthRows } from './growth.js';
+import { large, largeRows } from './large.js';
 import { network, networkRows } from './network.js';
 import { perf, perfRows } from './perf.js';
 import { profile, profileRows } from './profile.js';
@@ -22,6 +23,7 @@ const parts: Readonly<Record<string, Part>> = {
   network: { rows: networkRows, run: network },
   costs: { rows: costRows, run: costs },
   growth: { rows: growthRows, run: growth },
+  large: { rows: largeRows, run: large },
   apis: { rows: apiRows, run: apis },
   scaling: { rows: scalingRows, run: scaling },
   perf: { rows: perfRows, run: perf },
@@ -33,6 +35,9 @@ const { values, positionals } = parseArgs({
   options: {
     rows: { type: 'string' },
     keys: { type: 'string' },
+    bytes: { type: 'string' },
+    'in-flight': { type: 'string' },
+    'memory-mib': { type: 'string', default: '2048' },
     rounds: { type: 'string', default: '3' },
     seconds: { type: 'string', default: '1.5' },
     'warm-up': { type: 'string', default: '12' },
@@ -54,6 +59,10 @@ const settings: Settings = {
     ?.split(',')
     .map((text) => numberOf('keys', text, 1))
     .sort((a, b) => a - b),
+  bytes: values.bytes === undefined ? undefined : numberOf('bytes', values.bytes, 1),
+  inFlight:
+    values['in-flight'] === undefined ? undefined : numberOf('in-flight', values['in-flight'], 1),
+  memoryMib: numberOf('memory-mib', values['memory-mib'], 128),
   rounds: numberOf('rounds', values.rounds, 1),
   seconds: numberOf('seconds', values.seconds, 0.1),
   warmUp: numberOf('warm-up', values['warm-up'], 0),

@@ -56,7 +56,7 @@ const headerOf = (other: string): readonly string[] => [
 
 /** The same two clusters grow from size to size. */
 export async function speed(settings: Settings): Promise<void> {
-  const { beside: checkout } = settings;
+  const { beside: checkout, bytes, inFlight } = settings;
   const other = checkout === undefined ? 'etcd' : 'other build';
   const clusters = await Promise.all([
     startCluster(),
@@ -64,9 +64,9 @@ export async function speed(settings: Settings): Promise<void> {
   ]);
   let first = 0;
   for (const keys of settings.keys ?? defaultKeys) {
-    for (const cluster of clusters) await fill(cluster, { keys, first }, settings);
+    for (const cluster of clusters) await fill(cluster, { keys, bytes, first }, settings);
     printTable(
-      `Through etcd's Go client, beside ${checkout ?? `etcd ${etcdVersion()}`}: ${shown(keys)} keys`,
+      `Through etcd's Go client, beside ${checkout ?? `etcd ${etcdVersion()}`}: ${shown(keys)} keys${bytes ? ` of ${shown(bytes)} bytes` : ''}${inFlight ? `, ${inFlight} in flight in each row` : ''}`,
       headerOf(other),
     );
     for (const row of chosen(speedRows, settings.rows)) {
@@ -94,17 +94,19 @@ export async function roundsOf(
   keys: number,
   settings: Settings,
 ): Promise<readonly Pair<GoResult>[]> {
-  const load = row.replace(/^cold-/, '');
-  const isCold = (cluster: Lab): boolean => load !== row && cluster.product === 'keychaindb';
+  const { bytes, inFlight } = settings;
+  const load = row.replace(/^cold-/, '').replace(/\d+$/, (own) => `${inFlight ?? own}`);
+  const isCold = (cluster: Lab): boolean =>
+    row.startsWith('cold-') && cluster.product === 'keychaindb';
   for (const cluster of clusters) {
-    if (!isCold(cluster)) await warmUp(cluster, { load, keys, seconds: settings.warmUp });
+    if (!isCold(cluster)) await warmUp(cluster, { load, keys, bytes, seconds: settings.warmUp });
   }
   return alternate(clusters, settings.rounds, async (cluster) => {
     if (isCold(cluster)) {
       await cluster.killAll();
       await cluster.launch();
     }
-    return goClient(cluster, { load, keys, seconds: settings.seconds });
+    return goClient(cluster, { load, keys, bytes, seconds: settings.seconds });
   });
 }
 

@@ -23,13 +23,14 @@ import (
 
 var (
 	endpoints = flag.String("endpoints", "", "host:port,…")
-	work      = flag.String("work", "get", "fill, get, put, update, watched, page, count, list, keepalive or delete")
+	work      = flag.String("work", "get", "fill, check, get, put, update, watched, page, count, list, keepalive or delete")
 	inFlight  = flag.Int("in-flight", 16, "requests at a time")
 	keys      = flag.Int("keys", 20000, "keys that fill writes, and the others expect")
 	size      = flag.Int("bytes", 2000, "of a value")
-	seconds   = flag.Float64("seconds", 3, "of a run; fill and delete take as long as they need")
+	seconds   = flag.Float64("seconds", 3, "of a run; fill, check and delete take as long as they need")
 	first     = flag.Int("first", 0, "number of the first key that fill writes")
 	batch     = flag.Int("batch", 1, "keys in each transaction of fill; 1: plain puts")
+	pass      = flag.Int("pass", 0, "chooses the values that fill writes, and check expects")
 	ca        = flag.String("ca", "", "CA of the servers: connect with TLS")
 	cert      = flag.String("cert", "", "certificate of the client")
 	certKey   = flag.String("key", "", "its key")
@@ -38,6 +39,8 @@ var (
 	noise = make([]byte, 4<<20)
 	// The keys that fill has taken.
 	filled atomic.Int64
+	// The namespaces that check has taken.
+	checked atomic.Int64
 )
 
 const (
@@ -45,14 +48,21 @@ const (
 	// Each client stands for an API server.
 	clientCount = 3
 	pageKeys    = 500
+	namespaces  = 100
 	// Each worker of update has so many keys of its own.
 	updatedKeys = 50
 )
 
-func key(i int) string { return fmt.Sprintf("%sns-%03d/pod-%08d", prefix, i%100, i) }
+func key(i int) string { return fmt.Sprintf("%sns-%03d/pod-%08d", prefix, i%namespaces, i) }
 
 func value() string {
 	at := rand.Intn(len(noise) - *size)
+	return string(noise[at : at+*size])
+}
+
+// filledValue depends only on the number of its key, and on the pass.
+func filledValue(i int) string {
+	at := (i*1_000_003 + *pass*7_919) % (len(noise) - *size)
 	return string(noise[at : at+*size])
 }
 
@@ -75,6 +85,8 @@ func requestOf(c *etcd.Client, worker int) func() bool {
 	switch *work {
 	case "fill":
 		return func() bool { return fill(c) }
+	case "check":
+		return func() bool { return check(c) }
 	case "get":
 		return always(func() { expect(len(must(c.Get(ctx, key(rand.Intn(*keys)))).Kvs) == 1, "a key is missing") })
 	case "put":
@@ -116,7 +128,7 @@ func fill(c *etcd.Client) bool {
 	end := *first + int(filled.Add(int64(*batch)))
 	var puts []etcd.Op
 	for i := end - *batch; i < min(end, *keys); i++ {
-		puts = append(puts, etcd.OpPut(key(i), value()))
+		puts = append(puts, etcd.OpPut(key(i), filledValue(i)))
 	}
 	if len(puts) == 0 {
 		return false
@@ -133,6 +145,26 @@ func fill(c *etcd.Client) bool {
 		time.Sleep(time.Second)
 	}
 	must(c.Do(ctx, request))
+	return true
+}
+
+// check reads the next namespace, and compares it with what fill has written. It returns false if none is left.
+func check(c *etcd.Client) bool {
+	i := int(checked.Add(1)) - 1
+	if i >= namespaces {
+		return false
+	}
+	from := fmt.Sprintf("%sns-%03d/", prefix, i)
+	end := etcd.GetPrefixRangeEnd(from)
+	for more := true; more; {
+		r := must(c.Get(ctx, from, etcd.WithRange(end), etcd.WithLimit(pageKeys)))
+		for _, kv := range r.Kvs {
+			expect(i < *keys && string(kv.Key) == key(i) && string(kv.Value) == filledValue(i), "wrong content at "+key(i))
+			from, i = key(i)+"\x00", i+namespaces
+		}
+		more = r.More
+	}
+	expect(i >= *keys, "missing: "+key(i))
 	return true
 }
 
@@ -196,7 +228,7 @@ func run(requests []func() bool, isOver func() bool) []float64 {
 
 func main() {
 	flag.Parse()
-	rand.Read(noise)
+	rand.New(rand.NewSource(1)).Read(noise)
 	var clients []*etcd.Client
 	var events atomic.Int64
 	config := etcd.Config{Endpoints: strings.Split(*endpoints, ","), DialTimeout: 5 * time.Second}
@@ -217,7 +249,7 @@ func main() {
 	}
 	fmt.Println("ready")
 	start := time.Now()
-	isOver := func() bool { return *work != "fill" && time.Since(start).Seconds() >= *seconds }
+	isOver := func() bool { return *work != "fill" && *work != "check" && time.Since(start).Seconds() >= *seconds }
 	if *work == "delete" {
 		// One call deletes all keys, and the figures are those of the other requests meanwhile.
 		var isDeleted atomic.Bool

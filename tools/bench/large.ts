@@ -1,0 +1,213 @@
+/* One server with a large store: beside etcd, and through all its background jobs under a memory limit. */
+import assert from 'node:assert/strict';
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { storeBytes } from '../../src/log/disk-space.js';
+import { until } from '../lab/base/until.js';
+import { type Lab, type LabProcess, main } from '../lab/processes/cluster.js';
+import type { Product } from '../lab/processes/command-lines.js';
+import { call } from '../lab/processes/members.js';
+import { procField } from '../lab/processes/usage.js';
+import { withMemoryCap } from './cgroups.js';
+import { startCluster } from './cluster.js';
+import { goClient } from './go-client.js';
+import { cleanUp, etcdVersion, flagsOf, run } from './programs.js';
+import { alternate, attempt, compare, printRow, printTable, say, shown } from './report.js';
+import { chosen, type Settings } from './settings.js';
+
+const rows = { 'beside-etcd': besideEtcd, life } as const;
+export const largeRows = Object.keys(rows) as (keyof typeof rows)[];
+
+interface Size {
+  readonly keys: number;
+  readonly bytes: number;
+}
+
+const stepMsMax = 3_600_000;
+const loadSeconds = 6;
+const probed = { key: btoa('probe') };
+
+export async function large(settings: Settings): Promise<void> {
+  for (const row of chosen(largeRows, settings.rows)) {
+    for (const keys of settings.keys ?? [1_000_000]) {
+      await attempt(row, () => rows[row]({ keys, bytes: settings.bytes ?? 10_000 }, settings));
+      await cleanUp();
+    }
+  }
+}
+
+const goals = {
+  'fill /s': '≥ 1.3',
+  'get /s': '≥ 2',
+  'page /s': '',
+  'put /s': '≥ 1.3',
+  'MB written': '≤ 1.2',
+  'start, s': '',
+  'join, s': '≤ 1',
+} as const;
+type Figures = Readonly<Record<keyof typeof goals, number>>;
+
+async function besideEtcd(size: Size, settings: Settings): Promise<void> {
+  const products = ['keychaindb', 'etcd'] as const;
+  const rounds = await alternate<Product, Figures>(products, settings.rounds, (product) =>
+    figuresOf(product, size).finally(cleanUp),
+  );
+  printTable(`${titleOf(size)}, beside etcd ${etcdVersion()}`, [
+    '',
+    'KeychainDB',
+    'etcd',
+    'ratio (range)',
+    'goal',
+  ]);
+  for (const [name, goal] of Object.entries(goals)) {
+    const { medians, spread } = compare(rounds, name as keyof Figures);
+    printRow([name, ...medians, spread, goal]);
+  }
+}
+
+async function figuresOf(product: Product, size: Size): Promise<Figures> {
+  const lab = await startCluster({ product, count: 1, withoutIpc: true });
+  const first = lab.named('s1');
+  const rateOf = async (load: string): Promise<number> =>
+    (await goClient(lab, { load, seconds: loadSeconds, ...size })).perSecond;
+  const figures = {
+    'fill /s': await rateOf('fill:128'),
+    'get /s': await rateOf('get:64'),
+    'page /s': await rateOf('page:2'),
+    'put /s': await rateOf('put:64'),
+    'MB written': procField(first.pid, 'io', 'write_bytes') / 1e6,
+    'start, s': await lab.kill('s1').then(() => secondsOf(() => start(lab, 's1'))),
+    'join, s': await secondsOf(() => besideWrites(first, 10, () => joinSecond(lab))),
+  };
+  say(`${product}: ${JSON.stringify(figures)}`);
+  return figures;
+}
+
+/** A step that `--rounds` repeats overwrites all keys, and compacts. Each check reads all values of the last one. */
+async function life(size: Size, { rounds, batch, memoryMib }: Settings): Promise<void> {
+  const capped = () => ({ wrapper: withMemoryCap(memoryMib * 2 ** 20) });
+  const lab = await startCluster({ count: 1, withoutIpc: true, placeOf: capped });
+  const first = lab.named('s1');
+  const file = join(lab.dir, 'backup');
+  const load = (name: string, pass: number, at = first) =>
+    goClient(lab, { load: name, seconds: 0, ...size }, { batch, pass, endpoints: at.grpc });
+  const busy = (work: () => Promise<unknown>) => () => besideWrites(first, 100, work);
+  printTable(`${titleOf(size)}, with ${memoryMib} MiB of memory`, [
+    'step',
+    's',
+    'peak MiB',
+    'disk GB',
+    'p99 of 100 puts a second, ms',
+  ]);
+  await step('fill', first, () => load('fill:16', 0));
+  for (let pass = 1; pass <= rounds; pass += 1) {
+    await step('overwrite', first, () => load('fill:16', pass));
+    await step(
+      'compaction',
+      first,
+      busy(() => compact(first)),
+    );
+  }
+  await lab.kill('s1');
+  await step('start after a kill', first, () => start(lab, 's1'));
+  await step(
+    'backup',
+    first,
+    busy(() => snapshot('save', file, { endpoints: first.grpc })),
+  );
+  await lab.wipe('s1');
+  const restored = { 'data-dir': first.dataDir, id: 's1', 'peer-listen': lab.peer('s1') };
+  await step('restore and start', first, async () => {
+    await snapshot('restore', file, restored, capped().wrapper);
+    await start(lab, 's1');
+  });
+  await rm(file);
+  const second = await lab.addServer('s2', capped());
+  await step(
+    'join',
+    second,
+    busy(() => start(lab, 's2')),
+  );
+  await step('check of all values', second, () => load('check:4', rounds, second));
+}
+
+async function step(name: string, server: LabProcess, work: () => Promise<unknown>): Promise<void> {
+  const began = performance.now();
+  const p99 = await work();
+  const figures = [
+    (performance.now() - began) / 1_000,
+    procField(server.pid, 'status', 'VmHWM') / 1_024,
+    storeBytes(join(server.dataDir, 'node')) / 1e9,
+  ];
+  printRow([name, ...figures.map(shown), typeof p99 === 'number' ? shown(p99) : '']);
+}
+
+function titleOf({ keys, bytes }: Size): string {
+  return `One server with ${shown(keys)} values of ${shown(bytes)} bytes`;
+}
+
+async function secondsOf(work: () => Promise<unknown>): Promise<number> {
+  const began = performance.now();
+  await work();
+  return (performance.now() - began) / 1_000;
+}
+
+/** Resolves with the p99 of the puts in milliseconds. Rejects if one has failed. */
+async function besideWrites(
+  server: LabProcess,
+  perSecond: number,
+  work: () => Promise<unknown>,
+): Promise<number> {
+  const puts: Promise<number | Error>[] = [];
+  const put = (): unknown =>
+    puts.push(secondsOf(() => call(server, 'kv/put', probed)).catch((error: Error) => error));
+  const timer = setInterval(put, 1_000 / perSecond);
+  await work().finally(() => clearInterval(timer));
+  const results = await Promise.all(puts);
+  assert.ifError(results.find((result) => typeof result !== 'number'));
+  const seconds = results.map(Number).sort((a, b) => a - b);
+  return 1_000 * (seconds[Math.floor(0.99 * seconds.length)] ?? Number.NaN);
+}
+
+/** A large store may take longer than `Lab.launch` waits. */
+async function start(lab: Lab, id: string, isReady = () => answersProbe(lab, id)): Promise<void> {
+  lab.start(id);
+  await until(`${id} is ready`, async () => !lab.isRunning(id) || isReady(), stepMsMax, 100);
+  assert(lab.isRunning(id), `${id} has exited: ${lab.log(id).slice(-1_000)}`);
+}
+
+async function answersProbe(lab: Lab, id: string): Promise<boolean> {
+  return (await lab.fetch(id, lab.product === 'etcd' ? '/health' : '/readyz?node')).ok;
+}
+
+/** etcd's member joins as a learner: a second voter would stop all writes until it has the data. */
+async function joinSecond(lab: Lab): Promise<void> {
+  const second = await lab.addServer('s2');
+  if (lab.product !== 'etcd') return start(lab, 's2');
+  const learner = { peerURLs: [lab.urlOf(lab.peer('s2'))], isLearner: true };
+  await call(lab.named('s1'), 'cluster/member/add', learner);
+  lab.list();
+  second.flags = ['--initial-cluster-state=existing'];
+  return start(
+    lab,
+    's2',
+    async () =>
+      'kvs' in (await call<object>(second, 'kv/range', { ...probed, serializable: true })),
+  );
+}
+
+/** Resolves when the disk has the space back. */
+async function compact(server: LabProcess): Promise<void> {
+  const { header } = await call<{ header: { revision: string } }>(server, 'kv/put', probed);
+  await call(server, 'kv/compaction', { revision: header.revision });
+  await call(server, 'maintenance/defragment', {}, stepMsMax);
+}
+
+function snapshot(
+  verb: 'save' | 'restore',
+  file: string,
+  flags: Readonly<Record<string, string>>,
+  wrapper: readonly string[] = [],
+): Promise<unknown> {
+  return run([...wrapper, process.execPath, main, 'snapshot', verb, file, ...flagsOf(flags)]);
+}
