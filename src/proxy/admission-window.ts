@@ -71,8 +71,8 @@ export class AdmissionWindow {
     else this.#baseMs += baseWeight * (ms - this.#baseMs);
   }
 
-  minimize(): void {
-    this.size = this.#limits.min;
+  minimize(size = this.#limits.min): void {
+    this.size = size;
   }
 
   #periodAt(now: number): Period {

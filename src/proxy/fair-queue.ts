@@ -1,6 +1,6 @@
-import { type Cancel, type Clock, every } from '../base/clock.js';
+import type { Cancel, Clock } from '../base/clock.js';
 import { KeychainError, overloaded } from '../base/errors.js';
-import { memoryBounds, requestsWaitShare } from '../base/memory-bounds.js';
+import { cacheShrinksShare, memoryBounds, requestsWaitShare } from '../base/memory-bounds.js';
 import { measure } from '../base/message-check.js';
 import { heldShare, type ProcessUsage } from '../base/process-usage.js';
 import { cheapBytesMax } from '../data/limits.js';
@@ -19,11 +19,14 @@ import { AdmissionWindow, type WindowLimits } from './admission-window.js';
  * order. The connection that has used the least time goes next (start-time fair queuing: Goyal, Vin and Cheng 1996). In the lanes of
  * cheap operations, a connection with nothing under way never waits. Nor does its range, if the one before was short: nobody knows
  * the cost of a range in advance, and a round of other clients' long lists may take seconds.
+ *
+ * A request that passes the queue still needs several turns of the event loop. Even the smallest windows can make these turns long,
+ * with their garbage and their bytes. So the backlog rests after a long turn, as long as there are clients without a backlog.
  */
 
 const cheap: WindowLimits = { min: 256, first: 512, max: 2_048 };
 /** A write costs several times as much as a get, at each member. */
-const cheapWrites: WindowLimits = { min: 64, first: 128, max: 2_048 };
+const cheapWrites: WindowLimits = { ...cheap, first: cheap.min };
 /** A node reads at most 64 states at a time. */
 const costly: WindowLimits = { min: 1, first: 4, max: 64 };
 /** Logins have a queue of their own, and the others come from operators, who must get through to end an overload. */
@@ -44,6 +47,17 @@ const shortKeysMax = 32;
 const passingMax = 16;
 /** Milliseconds between two checks of the deadlines, while any operation waits. */
 const tickMs = 50;
+/** If a tick is later than this, the backlog rests: one tick for each such delay, up to a limit. */
+const lateMsMax = 10;
+const restTicksMax = 5;
+/** The window of cheap writes after a rest. */
+const restedWrites = 32;
+/** Milliseconds after a modest request in which the backlog rests for the sake of the next one. */
+const modestMs = 1_000;
+/** A request is modest if its connection has had none in its lane for so many milliseconds. */
+const pauseMsMin = 10;
+/** Cheap operations that a connection may run during a rest. */
+const lightRunningMax = 16;
 
 type Run = (operation: Operation) => Promise<OperationResult>;
 
@@ -65,6 +79,18 @@ class Flow {
   usedMs = 0;
   /** Its last operation was a short range. */
   wasShort = false;
+  /** Its last get found a large value. */
+  wasLarge = false;
+  /** Monotonic milliseconds. */
+  endedAt: number | undefined;
+
+  get isIdle(): boolean {
+    return this.running === 0 && this.waiting.length === 0;
+  }
+
+  isModest(now: number): boolean {
+    return this.isIdle && !this.wasLarge && now - (this.endedAt ?? now) > pauseMsMin;
+  }
 }
 
 class Lane {
@@ -118,8 +144,11 @@ export class FairQueue {
     costlyRead: new Lane(costly),
     costlyWrite: new Lane(costly),
   };
-  #stopTicks: Cancel | undefined;
+  #cancelTick: Cancel | undefined;
   #isClosed = false;
+  /** Monotonic milliseconds of the last modest request. */
+  #modestAt = Number.NEGATIVE_INFINITY;
+  #restTicksLeft = 0;
 
   constructor(options: FairQueueOptions) {
     this.#options = options;
@@ -135,11 +164,11 @@ export class FairQueue {
     if (lane === undefined) return run(operation);
     const now = this.#options.clock.monotonic();
     const flow = lane.flowOf(connection);
-    const isIdle = flow.running === 0 && flow.waiting.length === 0;
-    const isFree = lane.backlog.size === 0 && this.#hasRoom(lane, now);
+    if (flow.isModest(now)) this.#modestAt = now;
+    const isFree = this.#isFree(lane, flow, now);
     if (flow.waiting.length === 0) flow.usedMs = Math.max(flow.usedMs, lane.usedMs);
     if (isFree) lane.usedMs = flow.usedMs;
-    if (isFree || (isIdle && mayPass(lane, flow, operation, now)))
+    if (isFree || (flow.isIdle && mayPass(lane, flow, operation, now)))
       return this.#start(lane, flow, operation, run, now);
     const size = measure(Operation, operation);
     // The router refuses it.
@@ -149,13 +178,14 @@ export class FairQueue {
       flow.waiting.push({ operation, run, bytes, deadline, answer });
       this.#count(lane, flow, bytes);
       while (this.bytes > this.limit) this.#refuseHeaviest();
-      this.#stopTicks ??= every(this.#options.clock, tickMs, () => this.#tick());
+      this.#planTick();
     });
   }
 
   /** Lets all operations run, now and later: the process is about to stop. */
   close(): void {
     this.#isClosed = true;
+    this.#cancelTick?.();
     this.#tick();
   }
 
@@ -167,8 +197,17 @@ export class FairQueue {
     return isRead(asked) ? lanes.read : lanes.write;
   }
 
-  #hasRoom({ window }: Lane, now: number): boolean {
-    return window.hasRoom(now) || this.#isClosed || this.#options.isStalled();
+  /** A rest is for the connections that have a backlog, or are about to. */
+  #isFree(lane: Lane, flow: Flow, now: number): boolean {
+    if (lane.backlog.size === 0 && this.#hasRoom(lane, now)) return true;
+    if (this.#restTicksLeft === 0 || flow.waiting.length > 0 || flow.wasLarge) return false;
+    const isLight = lane.isCheap ? flow.running < lightRunningMax : flow.isModest(now);
+    return isLight && lane.window.hasRoom(now);
+  }
+
+  #hasRoom(lane: Lane, now: number): boolean {
+    const rests = this.#restTicksLeft > 0 && lane !== this.#lanes.keepAlive;
+    return (!rests && lane.window.hasRoom(now)) || this.#isClosed || this.#options.isStalled();
   }
 
   #start(
@@ -183,10 +222,13 @@ export class FairQueue {
     // The true cost is known only at the end. This advance lets flows with equal times alternate.
     flow.usedMs += 1;
     const result = run(operation);
-    void result.then(({ result }) => {
+    void result.then(({ result, withheldBytes = 0 }) => {
       const endedAt = this.#options.clock.monotonic();
       flow.running -= 1;
       flow.usedMs += endedAt - now;
+      flow.endedAt = endedAt;
+      flow.wasLarge =
+        (result?.$case === 'get' ? result.value.value.length : withheldBytes) > cheapBytesMax;
       flow.wasShort = isShortRange(result);
       lane.window.release(period);
       if (!lane.isCheap && heldShare(this.#options.usage) > requestsWaitShare)
@@ -231,6 +273,35 @@ export class FairQueue {
     this.#count(lane, flow, -bytes);
   }
 
+  #planTick(): void {
+    if (this.#cancelTick !== undefined) return;
+    const { clock } = this.#options;
+    const dueAt = clock.monotonic() + tickMs;
+    this.#cancelTick = clock.after(tickMs, () => {
+      const now = clock.monotonic();
+      this.#cancelTick = undefined;
+      if (this.bytes > 0) this.#planRest(now - dueAt, now);
+      this.#tick();
+    });
+  }
+
+  /** The backlog runs for at least one tick between two rests. */
+  #planRest(lateMs: number, now: number): void {
+    if (this.#restTicksLeft > 0) this.#restTicksLeft -= 1;
+    else if (lateMs > lateMsMax && now - this.#modestAt < modestMs) {
+      // While memory is short, each burst is followed by a full collection.
+      const isShort = heldShare(this.#options.usage) > cacheShrinksShare;
+      this.#restTicksLeft = Math.min(
+        restTicksMax,
+        isShort ? Infinity : Math.ceil(lateMs / lateMsMax),
+      );
+      const { write, costlyRead, costlyWrite } = this.#lanes;
+      write.window.minimize(restedWrites);
+      costlyRead.window.minimize();
+      costlyWrite.window.minimize();
+    }
+  }
+
   #tick(): void {
     const now = this.#options.clock.monotonic();
     for (const lane of Object.values(this.#lanes)) {
@@ -245,15 +316,19 @@ export class FairQueue {
       }
       this.#startWaiting(lane, now);
     }
-    if (this.bytes > 0) return;
-    this.#stopTicks?.();
-    this.#stopTicks = undefined;
+    if (this.bytes > 0) this.#planTick();
+    else this.#restTicksLeft = 0;
   }
 }
 
 /** May the only operation of a connection pass the waiting ones? */
-function mayPass(lane: Lane, { wasShort }: Flow, { operation }: Operation, now: number): boolean {
-  if (lane.isCheap) return true;
+function mayPass(
+  lane: Lane,
+  { wasShort, wasLarge }: Flow,
+  { operation }: Operation,
+  now: number,
+): boolean {
+  if (lane.isCheap) return !wasLarge;
   return wasShort && operation?.$case === 'range' && lane.window.hasRoom(now, passingMax);
 }
 

@@ -65,7 +65,7 @@ t.test('the backlog of a batch job waits, and a lone put passes it', async (t) =
   const { send, running, answer, errors, queue, clock } = bench();
   send('job', putOf(), 4_000);
   send('modest', putOf());
-  t.equal(running.length, 129);
+  t.equal(running.length, 257);
   t.equal(running.at(-1)?.name, 'modest');
   const ids: number[] = [];
   while (running[0] !== undefined) {
@@ -207,4 +207,27 @@ t.test('a range passes long lists only if the last one of its connection was sho
   );
   for (const name of crowd) send(name, list);
   t.equal(running.length, 4 + 16, 'only a few pass at a time');
+});
+
+t.test('a backlog rests after a long turn, but only beside a modest client', async (t) => {
+  for (const hasModest of [false, true]) {
+    const { send, running, answer, clock } = bench();
+    for (let count = 0; hasModest && count < 2; count += 1) {
+      send('modest', putOf());
+      await answer();
+      await clock.pass(20);
+    }
+    send('job', putOf(), 4_000);
+    clock.stall(50 + 25);
+    await clock.pass(0);
+    for (const _ of [...running]) await answer();
+    t.equal(running.length === 0, hasModest);
+    if (!hasModest) continue;
+    send('light', putOf(), 3);
+    send('job', askedOf('keepLeaseAlive', { id: '1' }), 100);
+    await clock.pass(149);
+    t.equal(running.length, 103, 'the others go on');
+    await clock.pass(1);
+    t.ok(running.length > 130, 'and so does the job after three ticks');
+  }
 });

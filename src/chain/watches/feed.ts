@@ -71,6 +71,8 @@ const deletionsAtOnce = 8_192;
 const matchesMax = 65_536;
 /** Bytes of previous values that are sent together; one revision may exceed this. Larger revisions are measured first. */
 const previousBytesMax = 2 << 20;
+/** Beyond so many bytes, previous values are deferred even if they fit: a proxy encodes a whole revision in one turn. */
+const wholeBytesMax = 16 << 20;
 /** Clients of gRPC take no message of 2 GiB. */
 const deferredBytesMax = 2_000 << 20;
 
@@ -175,8 +177,9 @@ export class Feed {
     const { usage, history, state, clock } = this.#options;
     if (usage === undefined) return undefined;
     const bytesMax = revisionBytesMax(usage.heldBytes(), usage.limitBytes);
+    const wholeBytes = Math.min(bytesMax, wholeBytesMax);
     const events = ranges.reduce((sum, { keys }) => sum + keys, changes.length);
-    if (events * eventBytes + history.index.bytes <= bytesMax) return undefined;
+    if (events * eventBytes + history.index.bytes <= wholeBytes) return undefined;
     const revision = revisionOf(entry);
     const size = new RevisionSize(this.watches, revision);
     for (const change of changes) size.add(change.name, this.#previousBytesOf([change]));
@@ -188,12 +191,13 @@ export class Feed {
     const deferred = new Set<ClientWatch>();
     const isReadable =
       revision > state.ledger.historyFrom && history.whyUnreadable(revision - 1) === undefined;
+    for (const { watch, bytes } of isReadable ? size.beyond(wholeBytes) : []) {
+      if (watch.deferPrevious === true && bytes <= deferredBytesMax) deferred.add(watch);
+    }
     for (const { watch, bytes, fitsWithoutValues } of size.beyond(bytesMax)) {
       // A client may have ended the watch meanwhile, and may use its id again.
-      if (!this.watches.all.has(watch)) continue;
-      const mayDefer = watch.deferPrevious === true && isReadable && bytes <= deferredBytesMax;
-      if (mayDefer && fitsWithoutValues) deferred.add(watch);
-      else watch.reader.refuse(watch.id, oversized(revision, bytes, bytesMax));
+      if (!this.watches.all.has(watch) || (fitsWithoutValues && deferred.has(watch))) continue;
+      watch.reader.refuse(watch.id, oversized(revision, bytes, bytesMax));
     }
     if (deferred.size === 0) return undefined;
     history.holds.add(revision - 1, clock.monotonic());

@@ -24,8 +24,9 @@ const pool = { ...wholePool };
 let unflushed = 0;
 /** Those that have more to send in the next turn. */
 let resuming = 0;
-/** A connection whose bytes took so many milliseconds is read again only in the next turn. Node would read it 32 times in a row. */
+/** A connection whose bytes took so many milliseconds is not read for as long again, up to a limit. Node would read it 32 times in a row. */
 const readMsMax = 4;
+const yieldMsMax = 50;
 /** While more bytes wait in a socket, messages wait in their streams. */
 const unsentBytesMax = 64 << 10;
 /** A client that takes nothing is not read any more when so many bytes wait for it. */
@@ -165,19 +166,20 @@ class ServedSocket implements ConnectionPort {
     this.#silentTicks = 0;
     const now = performance.now();
     this.#connection.receive(chunk, now);
-    if (chunk.length >= frameBytesDefault && performance.now() - now > readMsMax) this.#yield();
+    const readMs = chunk.length < frameBytesDefault ? 0 : performance.now() - now;
+    if (readMs > readMsMax) this.#yield(Math.min(readMs, yieldMsMax));
     // Short requests may have large answers: more of them must not be read before the socket has taken these.
     if (this.#connection.sender.output.byteLength > ignoredBytesMax) this.#flush();
   }
 
-  #yield(): void {
+  #yield(ms: number): void {
     if (this.#isYielding) return;
     this.#isYielding = true;
     this.socket.pause();
-    setImmediate(() => {
+    setTimeout(() => {
       this.#isYielding = false;
       if (!this.#isIgnored) this.socket.resume();
-    });
+    }, ms);
   }
 
   readonly #written = (): void => {

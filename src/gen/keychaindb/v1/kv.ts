@@ -462,7 +462,10 @@ export interface WatchStart {
   readonly resumed?:
     | boolean
     | undefined;
-  /** If the previous values of a revision do not fit into the node's memory, name their sizes. Otherwise the watch ends with COMPACTED. */
+  /**
+   * If the previous values of a revision are large, name only their sizes. Without this flag, the watch ends with COMPACTED if they do
+   * not fit into the node's memory.
+   */
   readonly deferPrevious?: boolean | undefined;
 }
 

@@ -176,4 +176,18 @@ export const load: readonly Mutant[] = [
     'unpooled(bytes)',
     'bytes',
   ),
+  one(
+    'load: a backlog rests for nobody',
+    'fair queue',
+    'proxy/fair-queue.ts',
+    ' && now - this.#modestAt < modestMs',
+    '',
+  ),
+  one(
+    'load: keepalives rest with the backlog',
+    'fair queue',
+    'proxy/fair-queue.ts',
+    ' && lane !== this.#lanes.keepAlive',
+    '',
+  ),
 ];
