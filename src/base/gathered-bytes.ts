@@ -24,7 +24,7 @@ export class GatheredBytes {
     const filled = this.#filled + chunk.byteLength;
     let room = this.#room;
     if (room === undefined || filled > room.byteLength) {
-      room = Buffer.allocUnsafeSlow(Math.max(filled, Math.min(2 * filled, end)));
+      room = Buffer.allocUnsafeSlow(Math.max(filled, Math.min(2 * this.#filled, end)));
       room.set(this.bytes);
       this.#room = room;
     }

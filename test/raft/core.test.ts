@@ -343,5 +343,5 @@ t.test('an append that comes again after newer ones cuts nothing (§5.3)', async
 
 t.test('an entry of the leader keeps no pool of buffers in memory', async (t) => {
   const [block] = led().member('m1').state.durable.log.between(1, 1);
-  t.equal(block?.entries[0]?.payload.buffer.byteLength, block?.bytes.length ?? -1);
+  t.equal(block?.bytes.buffer.byteLength, block?.bytes.length ?? -1);
 });
