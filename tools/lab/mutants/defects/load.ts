@@ -96,8 +96,8 @@ export const load: readonly Mutant[] = [
     'load: a node that starts over is held back again',
     'R9',
     'coordinator/detector/flapping.ts',
-    'flap?.mayStartOver === true &&',
-    'false &&',
+    'state === MemberState.SYNCING',
+    'state === MemberState.JOINING',
   ),
   one(
     'load: each range passes the queue',
