@@ -12,10 +12,11 @@ import { planLab } from '../support/labs.js';
 
 const options = { skip: process.getuid?.() !== 0 && 'needs root, for cgroups', timeout: 300_000 };
 
-function limitedTo(t: Test, mebibytes: number) {
+/** With a channel to its parent, a server cannot execute Node again to size its heap. That is the harder case, and the one of Node 20. */
+function limitedTo(t: Test, mebibytes: number, { withoutIpc = false } = {}) {
   t.teardown(cleanUp);
   const placeOf = () => ({ wrapper: withMemoryCap(mebibytes << 20) });
-  return planLab(t, { count: 1, placeOf, withoutIpc: true, env: { MALLOC_ARENA_MAX: '2' } });
+  return planLab(t, { count: 1, placeOf, withoutIpc, env: { MALLOC_ARENA_MAX: '2' } });
 }
 
 t.test('a server refuses a limit that is too small', options, async (t) => {
@@ -49,7 +50,7 @@ t.test(
   'a watch gets the previous values of a deletion that exceed the memory',
   options,
   async (t) => {
-    const lab = await limitedTo(t, 256);
+    const lab = await limitedTo(t, 256, { withoutIpc: true });
     await lab.launch();
     const client = lab.client({ timeoutMs: 20_000 });
     const value = randomBytes(1 << 20);
