@@ -21,7 +21,7 @@ const MiB = 1 << 20;
 /** With less memory a server does not start. */
 export const memoryBytesMin = 128 * MiB;
 /** Up to this limit, a process trades speed for memory. */
-export const smallBytes = 512 * MiB;
+export const smallLimitBytes = 512 * MiB;
 export const ampleBytes = 2_048 * MiB;
 
 /** The open streams of HTTP/2 share a quarter of the heap, and at most 1 GiB: about 250,000 streams. */

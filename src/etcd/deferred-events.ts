@@ -4,7 +4,6 @@ import type { Cancel } from '../base/clock.js';
 import { keyAfter } from '../base/key-order.js';
 import { encoded } from '../base/message-writer.js';
 import { pageBytesMax } from '../data/limits.js';
-import { RangeRequest } from '../gen/etcdserverpb/kv.js';
 import { WatchResponse } from '../gen/etcdserverpb/watch.js';
 import type { KeyChange, RangeEntry, TxnObject } from '../gen/keychaindb/v1/kv.js';
 import { EncodedMessage } from '../rpc/method.js';
@@ -12,6 +11,7 @@ import { byRevision, bytesOfChange } from '../wire/watch-parts.js';
 import type { EtcdCall } from './call.js';
 import { fieldBytes, numberBytes } from './encoded.js';
 import { eventOf } from './keys.js';
+import { plainRange } from './range.js';
 import { Pages } from './range-plan.js';
 import { encodedBytes } from './selection.js';
 
@@ -24,7 +24,6 @@ import { encodedBytes } from './selection.js';
 /** The values of scattered keys, such as those of a lease, are read one by one, and so many at a time. */
 const pageChangesMax = 256;
 const noEvents = WatchResponse.decode(noBytes);
-const plainRange = RangeRequest.decode(noBytes);
 
 export interface PreviousValues {
   /** A call for one page, with the rights and the connection of the watch. */

@@ -104,7 +104,7 @@ async function listOf(call: EtcdCall, request: RangeRequest, how: ReadOptions): 
 }
 
 const all: RangePlan = { limit: 0, descending: false, keysOnly: false };
-const plainRange = RangeRequest.decode(noBytes);
+export const plainRange = RangeRequest.decode(noBytes);
 
 /** Reads keys within a transaction. A get costs much less than the range of one key. */
 export function readOperation(asked: AskedKeys, plan = all): TxnOperation {

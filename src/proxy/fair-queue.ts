@@ -17,8 +17,8 @@ import { AdmissionWindow, type WindowLimits } from './admission-window.js';
  *
  * Operations of a similar cost share a lane, and each lane lets a window of them run. The others wait, each connection in its own
  * order. The connection that has used the least time goes next (start-time fair queuing: Goyal, Vin and Cheng 1996). In the lanes of
- * cheap operations, a connection with nothing under way never waits. Nor does its range, if the one before was short: nobody knows
- * the cost of a range in advance, and a round of other clients' long lists may take seconds.
+ * cheap operations, a connection with nothing under way does not wait, except for a get that follows a large one. Nor does its range,
+ * if the one before was short: nobody knows the cost of a range in advance, and a round of other clients' long lists may take seconds.
  *
  * A request that passes the queue still needs several turns of the event loop. Even the smallest windows can make these turns long,
  * with their garbage and their bytes. So the backlog rests after a long turn, as long as there are clients without a backlog.

@@ -1,6 +1,6 @@
 import { getHeapStatistics } from 'node:v8';
 import { KeychainError } from '../../base/errors.js';
-import { memoryBytesMin, smallBytes } from '../../base/memory-bounds.js';
+import { memoryBytesMin, smallLimitBytes } from '../../base/memory-bounds.js';
 import { memoryLimitBytes } from '../../base/process-usage.js';
 
 /*
@@ -42,7 +42,7 @@ function missingFlags(limitBytes: number): readonly string[] {
   const isSet = (space: string): boolean =>
     new RegExp(`--max[-_](${space}[-_]space|heap)[-_]size`).test(nodeFlags());
   const inMebibytes = (share: number): number => Math.floor((share * limitBytes) / 2 ** 20);
-  if (limitBytes <= smallBytes)
+  if (limitBytes <= smallLimitBytes)
     return isSet('semi') ? [] : [`--max-semi-space-size=${inMebibytes(semiSpaceShare)}`];
   const isEnough = heapShare * limitBytes <= getHeapStatistics().heap_size_limit;
   return isEnough || isSet('old') ? [] : [`--max-old-space-size=${inMebibytes(heapShare)}`];
@@ -61,7 +61,7 @@ export function fitHeapToMemory(): void {
   const { execPath, execArgv, argv, env } = process;
   // As in the launcher, for a main.js that was started directly.
   const usual = { UV_THREADPOOL_SIZE: '8', MALLOC_ARENA_MAX: '2' };
-  const variables = { ...usual, ...(limitBytes <= smallBytes && frugalMalloc), ...env };
+  const variables = { ...usual, ...(limitBytes <= smallLimitBytes && frugalMalloc), ...env };
   execve(execPath, [execPath, ...execArgv, ...flags, ...argv.slice(1)], variables);
 }
 

@@ -1,7 +1,7 @@
 import { constants, PerformanceObserver, performance } from 'node:perf_hooks';
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { smallBytes } from '../../base/memory-bounds.js';
+import { smallLimitBytes } from '../../base/memory-bounds.js';
 import { systemUsage } from '../../base/process-usage.js';
 
 /*
@@ -43,7 +43,7 @@ const quietPollsMax = 50;
  * The same beside a large index, if the memory allows. Buffers that meet two collections grow old, and cause full ones, which visit
  * every key.
  */
-const patientBufferBytesMax = 28 << 20;
+const largeHeapBufferBytesMax = 28 << 20;
 /** A collection for the sake of old buffers needs a heap up to this size, and so many idle milliseconds since the last full one. */
 const smallHeapBytes = 64 << 20;
 const idleMsMin = 10_000;
@@ -184,11 +184,11 @@ function bufferCollector(): () => void {
   let quietPolls = 0;
   const poll = (): void => {
     const { external_memory: bytes, used_heap_size: heapBytes } = getHeapStatistics();
-    const isPatient = heapBytes > smallHeapBytes && systemUsage.limitBytes > smallBytes;
+    const hasLargeHeap = heapBytes > smallHeapBytes && systemUsage.limitBytes > smallLimitBytes;
     // V8 frees the buffers in another thread, so the result of a collection shows only at a later poll.
     leastBytes = Math.min(leastBytes, bytes);
     quietPolls += 1;
-    if (bytes - leastBytes > (isPatient ? patientBufferBytesMax : newBufferBytesMax)) {
+    if (bytes - leastBytes > (hasLargeHeap ? largeHeapBufferBytesMax : newBufferBytesMax)) {
       collect('young');
       [leastBytes, quietPolls] = [bytes, 0];
     } else if (quietPolls >= quietPollsMax) {

@@ -1,4 +1,4 @@
-import { smallBytes } from '../../base/memory-bounds.js';
+import { smallLimitBytes } from '../../base/memory-bounds.js';
 import { memoryLimitBytes } from '../../base/process-usage.js';
 import { setV8Flags, sizeHeapByWork } from './heap.js';
 
@@ -33,5 +33,5 @@ export function tuneV8(kind: 'command' | 'server'): void {
   sizeHeapByWork();
   // Node's pool of 8 KiB holds three values of Kubernetes, and each new pool is work for the collector. But a request that
   // waits keeps its whole pool in memory.
-  if (memoryLimitBytes() > smallBytes) Buffer.poolSize = 64 << 10;
+  if (memoryLimitBytes() > smallLimitBytes) Buffer.poolSize = 64 << 10;
 }

@@ -15,6 +15,7 @@ export const assuredSlots = 32;
 /** For each so many bytes of the pool, one call may run, and one stream may be unpaid. A call that runs has far more state. */
 const bytesPerSlot = 32 << 10;
 const bytesPerUnpaid = 2 << 10;
+/** An estimate of the heap that one running call takes. */
 const callBytes = 8 << 10;
 
 /** What is still free for the streams of all connections. */

@@ -119,6 +119,7 @@ export class Http2Stream implements CountedStream, ReceivingStream {
 
 /** Bytes of messages that leave in one write; the rest follows when the socket has taken them. */
 const turnBytesMax = 256 << 10;
+/** The connections that write in one turn of the event loop share so many bytes. */
 const sharedTurnBytes = 1 << 20;
 
 interface Part {
