@@ -9,6 +9,9 @@ export const messageLimits = { itemsMax: 128, bytesMax: 2 << 20 } as const;
 export const operationOverheadBytes = 2 << 10;
 /** Milliseconds that one endpoint may take to connect before the next is tried. */
 export const connectMs = 1_000;
+/** Milliseconds without a connection before the client dials afresh; doubles up to the longest, for slow lookups and handshakes. */
+export const redialMsFirst = 2_500;
+export const redialMsLongest = 20_000;
 /** Milliseconds without a message after which a stream is in doubt, if operations wait for it. */
 export const silenceMs = 400;
 /** How a watch notices that its proxy is silent: a proxy sends a message each second, or each third of a longer detection time. */

@@ -32,7 +32,7 @@ import type { SecureConnector } from '../net/tls/secure-connector.js';
 import type { Channel, ChannelHandler } from '../wire/channel.js';
 import type { AttemptResult } from './attempts.js';
 import type { Connection } from './endpoint.js';
-import { connectMs } from './limits.js';
+import { connectMs, redialMsFirst, redialMsLongest } from './limits.js';
 
 /**
  * The connection to one proxy over gRPC. A learned address carries operations only on a connection that `open` has verified: after
@@ -45,6 +45,9 @@ export class ProxyConnection implements Connection {
   readonly #connector: SecureConnector | undefined;
   readonly #credentials: ChannelCredentials;
   #calls: KVClient;
+  /** When the present dial began, and how long it may take. */
+  #dialedAt: number;
+  #redialMs = redialMsFirst;
   #isVerified = false;
   /** A stream has brought a message: the address is that of a server. */
   hasAnswered = false;
@@ -66,6 +69,7 @@ export class ProxyConnection implements Connection {
     this.#connector = connector;
     this.#credentials = credentialsOf(connector);
     this.#calls = new KVClient(address, this.#credentials, clientOptions);
+    this.#dialedAt = clock.monotonic();
   }
 
   get trouble(): KeychainError | undefined {
@@ -74,7 +78,11 @@ export class ProxyConnection implements Connection {
 
   get isReady(): boolean {
     if (this.isLearned && !this.#isVerified) return false;
-    return this.#calls.getChannel().getConnectivityState(false) === connectivityState.READY;
+    return this.#state === connectivityState.READY;
+  }
+
+  get #state(): connectivityState {
+    return this.#calls.getChannel().getConnectivityState(false);
   }
 
   get whySilent(): string {
@@ -87,10 +95,9 @@ export class ProxyConnection implements Connection {
 
   async ready(timeoutMs: number): Promise<boolean> {
     if (this.isLearned) return this.isReady;
+    this.#redialIfStuck();
     if (await isReady(this.#calls, new Date(this.#clock.wall() + timeoutMs))) return true;
-    if (
-      this.#calls.getChannel().getConnectivityState(false) === connectivityState.TRANSIENT_FAILURE
-    ) {
+    if (this.#state === connectivityState.TRANSIENT_FAILURE) {
       // grpc-js names the cause only in the error of a call, which fails at once in this state.
       this.#unary(
         CoordinatorService.getMembers,
@@ -105,9 +112,27 @@ export class ProxyConnection implements Connection {
     return false;
   }
 
+  /**
+   * A dial of grpc-js has no timeout, and the name is looked up again only after it. If the name has moved on from a silent address, as
+   * when a pod is replaced, the kernel would try that address for two minutes.
+   */
+  #redialIfStuck(): void {
+    const { CONNECTING, TRANSIENT_FAILURE } = connectivityState;
+    const now = this.#clock.monotonic();
+    // After one failure the state stays TRANSIENT_FAILURE, also during the next dials.
+    if (![CONNECTING, TRANSIENT_FAILURE].includes(this.#state)) {
+      this.#dialedAt = now;
+      this.#redialMs = redialMsFirst;
+    } else if (now - this.#dialedAt >= this.#redialMs) {
+      this.#redialMs = Math.min(2 * this.#redialMs, redialMsLongest);
+      this.replace();
+    }
+  }
+
   /** Connects in the background. A learned address must name this cluster, and gets no token before. Never rejects. */
   async open(clusterId: string): Promise<boolean> {
     if (!(await this.#accepts())) return false;
+    this.#redialIfStuck();
     const isOpen = await isReady(this.#calls, new Date(this.#clock.wall() + connectMs));
     if (!this.isLearned) return isOpen;
     if (await this.#verify(clusterId)) return true;
@@ -216,6 +241,7 @@ export class ProxyConnection implements Connection {
   }
 
   watch(handler: ChannelHandler<WatchResponse>): Channel<WatchRequest> {
+    this.#redialIfStuck();
     return openGrpc(this.#calls, KVService.watch, this.#observed(handler)).channel;
   }
 
@@ -242,6 +268,7 @@ export class ProxyConnection implements Connection {
   }
 
   replace(): void {
+    this.#dialedAt = this.#clock.monotonic();
     // Open streams of the old connection stay open.
     this.#calls.close();
     this.#calls = new KVClient(this.address, this.#credentials, {

@@ -6,6 +6,7 @@ import { tcpProber } from '../../src/net/dial/probe.js';
 import { freeAddresses } from '../../src/net/socket/free-ports.js';
 import { startTestServer } from '../../src/testing/testing.js';
 import { until } from '../../tools/lab/base/until.js';
+import { Relay } from '../../tools/lab/processes/relay.js';
 import { runProgram } from '../support/commands.js';
 import { clientFor, enableUsers } from '../support/labs.js';
 import { refusal } from '../support/refusal.js';
@@ -32,6 +33,20 @@ t.test('a view checks what it writes and reads, and a bad value names its key', 
   await client.text('v/').put('b', '{');
   await t.rejects(view.get('b'), refusal('BAD_REQUEST', { key: 'v/b' }));
   t.throws(() => client.json(undefined as never), /prefix/);
+});
+
+t.test('a dial that hangs is given up, by operations, unary calls and watches', async (t) => {
+  const stuckClient = async () => {
+    const relay = await Relay.listen(server.endpoints[0] ?? '');
+    t.teardown(() => relay.close());
+    relay.freezeNext();
+    return clientFor(t, { ...options, endpoints: [relay.address] });
+  };
+  await Promise.all([
+    t.resolves((await stuckClient()).put('dialed', 'again')),
+    t.resolves((await stuckClient()).members()),
+    t.resolves((await stuckClient()).watch({ key: 'dialed' }).ready()),
+  ]);
 });
 
 t.test('concurrent updates lose nothing, keep a lease, and respect a lock', async (t) => {

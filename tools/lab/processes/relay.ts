@@ -109,6 +109,11 @@ export class Relay {
     return relay;
   }
 
+  /** The next connection is accepted, and hears nothing. */
+  freezeNext(): void {
+    this.#server.once('connection', () => [...this.connections].at(-1)?.freeze());
+  }
+
   /** Sets `delayMs` of all connections, also of later ones. */
   delay(milliseconds: number): void {
     this.#delayMs = milliseconds;
