@@ -74,6 +74,8 @@ export class RocksEngine implements StorageEngine {
   #highWaterBytes: number | undefined;
   /** Iterators whose last read has failed, with the start of their range. The binding ends none, and closes no store that has one. */
   readonly #stuck = new Map<RocksIterator, Buffer>();
+  /** Iterators that their readers have left. Until its end, each one keeps the records that were deleted after its start. */
+  readonly #ending = new Set<Promise<void>>();
   /** Rejects each write that is under way. */
   readonly #writes = new Set<(error: Error) => void>();
   /** The oldest of them at the last check, and the checks that it has lasted. */
@@ -244,8 +246,12 @@ export class RocksEngine implements StorageEngine {
         yield page;
       }
     } finally {
-      // The caller need not wait for the end, but `close` does.
-      void this.#end(iterator, range, reading);
+      // The caller need not wait for the end, but `close` and `reclaim` do.
+      const ending: Promise<void> = this.#end(iterator, range, reading).then(() => {
+        this.#ending.delete(ending);
+        this.#release();
+      });
+      this.#ending.add(ending);
     }
   }
 
@@ -256,8 +262,7 @@ export class RocksEngine implements StorageEngine {
   ): Promise<void> {
     if ((await reading) instanceof Error && iterator.seek !== undefined) {
       this.#stuck.set(iterator, asBuffer(gte));
-      this.#release();
-    } else iterator.end(() => this.#release());
+    } else await new Promise((resolve) => iterator.end(resolve));
   }
 
   /** A read that succeeds lets a failed iterator end. Beside damage the seek may abort the process, so only `clear` dares it. */
@@ -270,10 +275,11 @@ export class RocksEngine implements StorageEngine {
     }
   }
 
-  reclaim({ gte, lt }: ScanRange): Promise<void> {
+  async reclaim({ gte, lt }: ScanRange): Promise<void> {
+    this.#reserve?.releaseFor(2 * writeBufferBytes);
+    this.#open += 1;
+    await Promise.all(this.#ending);
     return new Promise((resolve, reject) => {
-      this.#reserve?.releaseFor(2 * writeBufferBytes);
-      this.#open += 1;
       this.#db.compactRange(asBuffer(gte), asBuffer(lt), (error) => {
         this.#release();
         if (error) reject(writeError(this.#dir, error));

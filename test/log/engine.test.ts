@@ -2,6 +2,9 @@ import { randomBytes } from 'node:crypto';
 import { readdir, rename, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
+import { storeBytes } from '../../src/log/disk-space.js';
+import { everything } from '../../src/log/engine.js';
+import { databaseAt } from '../../src/log/rocks-binding.js';
 import { RocksEngine } from '../../src/log/rocks-engine.js';
 import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 import { refusal } from '../support/refusal.js';
@@ -156,3 +159,30 @@ for (const { name, prepare } of engines) {
     await (await RocksEngine.open(dir)).close();
   });
 }
+
+t.test('RocksDB: reclaiming waits for an iterator that is slow to end', async (t) => {
+  const dir = t.testdir();
+  const engine = await RocksEngine.open(dir);
+  const binding = Object.getPrototypeOf(databaseAt(join(dir, 'store')));
+  const { iterator, compactRange } = binding;
+  let end = (): void => undefined;
+  t.capture(binding, 'iterator', function (this: unknown, options: unknown) {
+    const opened = iterator.call(this, options);
+    const ownEnd = opened.end.bind(opened);
+    opened.end = (ended: unknown) => {
+      end = () => ownEnd(ended);
+    };
+    return opened;
+  });
+  const compactions = t.capture(binding, 'compactRange', compactRange);
+  await engine.write([{ type: 'put', key: key('a'), value: randomBytes(1 << 20) }], { sync: true });
+  for await (const _ of engine.pages(everything));
+  await engine.write([{ type: 'del', key: key('a') }], { sync: true });
+  const reclaimed = engine.reclaim(everything);
+  await engine.get(key('a'));
+  t.equal(compactions().length, 0);
+  end();
+  await reclaimed;
+  await engine.close();
+  t.ok(storeBytes(dir) < 1 << 20);
+});
