@@ -24,12 +24,18 @@ export class GatheredBytes {
     const filled = this.#filled + chunk.byteLength;
     let room = this.#room;
     if (room === undefined || filled > room.byteLength) {
-      room = Buffer.allocUnsafeSlow(Math.max(filled, Math.min(2 * this.#filled, end)));
+      room = Buffer.allocUnsafeSlow(Math.max(filled, this.#nextSize(filled, end)));
       room.set(this.bytes);
       this.#room = room;
     }
     room.set(chunk, this.#filled);
     this.#filled = filled;
+  }
+
+  /** The sizes double, and arrive exactly at a known end. Otherwise a value of 1 MiB and its key would take one copy more. */
+  #nextSize(filled: number, end: number): number {
+    if (end === Number.POSITIVE_INFINITY || this.#filled === 0) return 2 * this.#filled;
+    return Math.ceil(end / 2 ** Math.floor(Math.log2(end / filled)));
   }
 
   clear(): void {

@@ -154,3 +154,15 @@ t.test(
     t.ok(full <= 2, `${full} full collections`);
   },
 );
+
+t.test('while V8 marks, only a lack of memory is a reason to collect', async (t) => {
+  const policy = new HeapPolicy();
+  const isCrowded = (bufferMb: number): boolean =>
+    policy.isCrowded({ heapBytes: 50 << 20, bufferBytes: bufferMb << 20 }, 60 << 20);
+  t.same([isCrowded(0), isCrowded(40)], [false, true]);
+  policy.beganMarking();
+  t.notOk(isCrowded(40 + 64), 'the buffer that has started the collection starts no other');
+  t.same([policy.mayCollect(60 << 20), policy.mayCollect(10 << 20)], [false, true]);
+  policy.collectedAll(0);
+  t.ok(policy.mayCollect(60 << 20));
+});

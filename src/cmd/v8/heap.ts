@@ -78,6 +78,7 @@ export class HeapPolicy {
   #fittingPercent = Number.POSITIVE_INFINITY;
   /** The least memory of heap and buffers since the last full collection. */
   #leastBytes = Number.POSITIVE_INFINITY;
+  #isMarking = false;
 
   get mayShrink(): boolean {
     return this.#mayShrink;
@@ -99,7 +100,18 @@ export class HeapPolicy {
     this.#mayYoungGrow = oldest !== undefined && now - oldest < windowMs;
   }
 
+  /** A full collection has begun in the background. */
+  beganMarking(): void {
+    this.#isMarking = true;
+  }
+
+  /** If we ask for any collection while V8 marks, it may stop the process for the rest of the marking. Only a lack of memory is worse. */
+  mayCollect(freeBytes: number): boolean {
+    return !this.#isMarking || freeBytes < 2 * newBufferBytesMax;
+  }
+
   collectedAll(now: number): void {
+    this.#isMarking = false;
     this.#isBusy = now - this.#fullAt < (this.#isBusy ? calmGapMs : busyGapMs);
     this.#fullAt = now;
     this.#least = undefined;
@@ -128,6 +140,7 @@ export class HeapPolicy {
     this.#leastBytes = Math.min(this.#leastBytes, bytes);
     const grownBytes = bytes - this.#leastBytes;
     const isCrowded =
+      this.mayCollect(freeBytes) &&
       grownBytes > Math.max(garbageBytesMin, heapBytes / leastPercent, freeBytes / 2);
     if (isCrowded) this.#leastBytes = bytes;
     return isCrowded;
@@ -177,8 +190,12 @@ export function startFullCollection(): void {
   Buffer.allocUnsafeSlow(pressureBytes + 1);
 }
 
+function freeMemoryBytes(): number {
+  return systemUsage.limitBytes - systemUsage.heldBytes();
+}
+
 /** Returns a function that starts the polls, unless they are running. */
-function bufferCollector(): () => void {
+function bufferCollector(policy: HeapPolicy): () => void {
   let timer: NodeJS.Timeout | undefined;
   let leastBytes = Number.POSITIVE_INFINITY;
   let quietPolls = 0;
@@ -189,6 +206,7 @@ function bufferCollector(): () => void {
     leastBytes = Math.min(leastBytes, bytes);
     quietPolls += 1;
     if (bytes - leastBytes > (hasLargeHeap ? largeHeapBufferBytesMax : newBufferBytesMax)) {
+      if (!policy.mayCollect(freeMemoryBytes())) return;
       collect('young');
       [leastBytes, quietPolls] = [bytes, 0];
     } else if (quietPolls >= quietPollsMax) {
@@ -204,7 +222,7 @@ function bufferCollector(): () => void {
 
 export function sizeHeapByWork(): void {
   const policy = new HeapPolicy();
-  const pollBuffers = bufferCollector();
+  const pollBuffers = bufferCollector(policy);
   let applied: readonly string[] = [];
   let loop = performance.eventLoopUtilization();
   const apply = (): void => {
@@ -221,6 +239,7 @@ export function sizeHeapByWork(): void {
     for (const entry of list.getEntries()) {
       const kind = (entry as { detail?: { kind: number } }).detail?.kind;
       if (kind === constants.NODE_PERFORMANCE_GC_MINOR) policy.collectedYoung(entry.startTime);
+      if (kind === constants.NODE_PERFORMANCE_GC_INCREMENTAL) policy.beganMarking();
       if (kind !== constants.NODE_PERFORMANCE_GC_MAJOR) continue;
       policy.collectedAll(entry.startTime);
       pollBuffers();
@@ -230,7 +249,7 @@ export function sizeHeapByWork(): void {
     const { utilization } = performance.eventLoopUtilization(loop);
     loop = performance.eventLoopUtilization();
     policy.measured(heap.total_physical_size, 1 - utilization);
-    const freeBytes = systemUsage.limitBytes - systemUsage.heldBytes();
+    const freeBytes = freeMemoryBytes();
     const isCrowded = policy.isCrowded({ heapBytes, bufferBytes }, freeBytes);
     apply();
     if (policy.wantsFull({ heapBytes, bufferBytes, idleMs: loop.idle }) || isCrowded) {
