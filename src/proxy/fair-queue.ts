@@ -50,6 +50,8 @@ const tickMs = 50;
 /** If a tick is later than this, the backlog rests: one tick for each such delay, up to a limit. */
 const lateMsMax = 10;
 const restTicksMax = 5;
+/** The rest while memory is short: each burst is then followed by full collections. */
+const collectionTicks = 10;
 /** The window of cheap writes after a rest. */
 const restedWrites = 32;
 /** Milliseconds after a modest request in which the backlog rests for the sake of the next one. */
@@ -81,6 +83,8 @@ class Flow {
   wasShort = false;
   /** Its last get found a large value. */
   wasLarge = false;
+  /** Its newest operation came alone, after a pause. So does the first one of a burst, which is why only its end counts. */
+  beganModestly = false;
   /** Monotonic milliseconds. */
   endedAt: number | undefined;
 
@@ -164,7 +168,7 @@ export class FairQueue {
     if (lane === undefined) return run(operation);
     const now = this.#options.clock.monotonic();
     const flow = lane.flowOf(connection);
-    if (flow.isModest(now)) this.#modestAt = now;
+    flow.beganModestly = flow.isModest(now);
     const isFree = this.#isFree(lane, flow, now);
     if (flow.waiting.length === 0) flow.usedMs = Math.max(flow.usedMs, lane.usedMs);
     if (isFree) lane.usedMs = flow.usedMs;
@@ -227,6 +231,7 @@ export class FairQueue {
       flow.running -= 1;
       flow.usedMs += endedAt - now;
       flow.endedAt = endedAt;
+      if (flow.beganModestly) this.#modestAt = endedAt;
       flow.wasLarge =
         (result?.$case === 'get' ? result.value.value.length : withheldBytes) > cheapBytesMax;
       flow.wasShort = isShortRange(result);
@@ -289,12 +294,10 @@ export class FairQueue {
   #planRest(lateMs: number, now: number): void {
     if (this.#restTicksLeft > 0) this.#restTicksLeft -= 1;
     else if (lateMs > lateMsMax && now - this.#modestAt < modestMs) {
-      // While memory is short, each burst is followed by a full collection.
       const isShort = heldShare(this.#options.usage) > cacheShrinksShare;
-      this.#restTicksLeft = Math.min(
-        restTicksMax,
-        isShort ? Infinity : Math.ceil(lateMs / lateMsMax),
-      );
+      this.#restTicksLeft = isShort
+        ? collectionTicks
+        : Math.min(restTicksMax, Math.ceil(lateMs / lateMsMax));
       const { write, costlyRead, costlyWrite } = this.#lanes;
       write.window.minimize(restedWrites);
       costlyRead.window.minimize();

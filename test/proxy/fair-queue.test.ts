@@ -231,3 +231,34 @@ t.test('a backlog rests after a long turn, but only beside a modest client', asy
     t.ok(running.length > 130, 'and so does the job after three ticks');
   }
 });
+
+t.test('a job does not rest for the first request of its own burst', async (t) => {
+  const { send, running, answer, clock } = bench();
+  send('job', putOf());
+  await answer();
+  await clock.pass(20);
+  send('job', putOf(), 4_000);
+  await answer();
+  clock.stall(50 + 25);
+  await clock.pass(0);
+  for (const _ of [...running]) await answer();
+  t.ok(running.length >= 256);
+});
+
+t.test('a backlog rests for half a second while memory is short', async (t) => {
+  const { send, running, answer, clock, host } = bench();
+  host.heldBytes = 80;
+  for (let count = 0; count < 2; count += 1) {
+    send('modest', putOf());
+    await answer();
+    await clock.pass(20);
+  }
+  send('job', putOf(), 4_000);
+  clock.stall(50 + 25);
+  await clock.pass(0);
+  for (const _ of [...running]) await answer();
+  await clock.pass(499);
+  t.equal(running.length, 0);
+  await clock.pass(1);
+  t.not(running.length, 0);
+});

@@ -184,6 +184,20 @@ export const load: readonly Mutant[] = [
     '',
   ),
   one(
+    'load: a job rests for its own requests',
+    'fair queue',
+    'proxy/fair-queue.ts',
+    'flow.beganModestly = ',
+    'flow.beganModestly ||= ',
+  ),
+  one(
+    'load: a collection interrupts the marking of another one',
+    'memory budget',
+    'cmd/v8/heap.ts',
+    'this.#isMarking = true;',
+    '',
+  ),
+  one(
     'load: keepalives rest with the backlog',
     'fair queue',
     'proxy/fair-queue.ts',
