@@ -1,10 +1,11 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs';
+import { get } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { type Cancel, systemClock } from '../base/clock.js';
+import { type Cancel, pause, systemClock } from '../base/clock.js';
 import { badRequest, KeychainError } from '../base/errors.js';
 import { connect, type KeychainClient } from '../client/client.js';
 import { checkFields } from '../data/written-fields.js';
@@ -24,7 +25,7 @@ export interface TestServer extends AsyncDisposable {
   readonly client: KeychainClient;
   /** Kills a server as a crash would; by default the first one. */
   kill(index?: number): Promise<void>;
-  /** Kills a server if it runs, and starts it again with its data and its address. */
+  /** Kills a server if it runs, and starts it again with its data and its address. If all servers run, it waits until all serve. */
   restart(index?: number): Promise<void>;
   /** Ends all servers, and deletes their data. This also happens when the test's process exits or dies. */
   stop(): Promise<void>;
@@ -32,6 +33,7 @@ export interface TestServer extends AsyncDisposable {
 
 const main = fileURLToPath(new URL('../cmd/main.js', import.meta.url));
 const startMs = 60_000;
+const pollMs = 25;
 const serversMax = 7;
 /** Another process may take a free port before the server does. */
 const attemptsMax = 3;
@@ -102,7 +104,7 @@ class ChildCluster implements TestServer {
     // A test that forgets `stop` still ends.
     child.unref();
     child.channel?.unref();
-    if (failure === undefined) return;
+    if (failure === undefined) return this.#joined();
     throw new KeychainError(
       'NOT_SERVING',
       `the test server ${failure}: ${readFileSync(log, 'utf8').slice(-2_000)}`,
@@ -123,6 +125,23 @@ class ChildCluster implements TestServer {
     running.delete(this);
     for (const child of this.#children.values()) child.kill('SIGKILL');
     rmSync(this.#dir, { recursive: true, force: true, maxRetries: 5 });
+  }
+
+  /** Only a cluster whose servers all have a copy and a vote survives the next `kill`. */
+  async #joined(): Promise<void> {
+    const deadline = systemClock.monotonic() + startMs;
+    const allRun = (): boolean => [...this.#children.values()].every(({ connected }) => connected);
+    for (const endpoint of this.endpoints) {
+      while (allRun() && !(await isReady(endpoint))) {
+        if (systemClock.monotonic() > deadline) {
+          throw new KeychainError(
+            'NOT_SERVING',
+            `the test server at ${endpoint} has not joined its cluster within ${startMs} ms`,
+          );
+        }
+        await pause(systemClock, pollMs);
+      }
+    }
   }
 
   #spawn(index: number, log: string): ChildProcess {
@@ -153,4 +172,14 @@ class ChildCluster implements TestServer {
       closeSync(output);
     }
   }
+}
+
+/** Not by `fetch`: the tests of applications often replace that. */
+function isReady(endpoint: string): Promise<boolean> {
+  return new Promise((resolve) => {
+    const options = { agent: false, signal: AbortSignal.timeout(startMs) };
+    get(`http://${endpoint}/readyz`, options, (response) =>
+      resolve(response.resume().statusCode === 200),
+    ).on('error', () => resolve(false));
+  });
 }
