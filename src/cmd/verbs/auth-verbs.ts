@@ -111,9 +111,9 @@ export const role = group('role', 'Manage roles and their permissions.', [
     help: 'Let a role read or write keys. Without a key, this covers all keys.',
     examples: ['role grant reader read app/ --prefix'],
     args: {
-      '<name>': {},
+      '<name>': { help: 'This role gets the permission.' },
       '<access>': { help: 'The access is read, write, or both (also spelled readwrite).' },
-      '[key]': {},
+      '[key]': { help: 'The permission covers this key, or begins at it.' },
     },
     flags: rangeFlags,
     run: ({ auth }, { name, access, key }, flags) =>

@@ -73,13 +73,17 @@ export const wait = command('wait', {
     looking(flags, lookMs, async (look) => {
       const until = systemClock.monotonic() + flags.timeout;
       let last = '';
+      let said = '';
       let noticeAt = systemClock.monotonic() + noticeMs;
       for (;;) {
         try {
           const { report } = await look();
           if (isSo(report, flags.for)) {
             if (flags.output === 'json') process.stdout.write(jsonLine(report));
-            else say(headline(report));
+            else {
+              sayProblems(report);
+              say(headline(report));
+            }
             return exitCodes.ok;
           }
           last = report.problems.map(({ message }) => message).join('; ');
@@ -91,7 +95,8 @@ export const wait = command('wait', {
           return exitCodes.unhealthy;
         }
         if (systemClock.monotonic() >= noticeAt) {
-          say(`not ${flags.for} yet: ${last}`);
+          say(`not ${flags.for} yet: ${last === said ? 'for the same reason' : last}`);
+          said = last;
           noticeAt = systemClock.monotonic() + noticeMs;
         }
         await pause(systemClock, waitMs);
@@ -199,8 +204,12 @@ function print({ report, table: text }: Seen, { watch, wide, output }: StatusFla
   say(copiesText(report.copies));
   for (const line of engineLines(report)) say(line);
   if (report.archive) say(`archive ${archiveText(report.archive)}`);
-  for (const { message, command } of report.problems) say(`problem: ${message}: ${command}`);
+  sayProblems(report);
   for (const { message, command } of report.advice) say(`advice: ${message}: ${command}`);
+}
+
+function sayProblems({ problems }: StatusReport): void {
+  for (const { message, command } of problems) say(`problem: ${message}: ${command}`);
 }
 
 function headline({ epoch, term, leader, healthy, problems }: StatusReport): string {
