@@ -1,5 +1,6 @@
 import type { Cancel, Clock } from '../base/clock.js';
 import { KeychainError, type Reason } from '../base/errors.js';
+import { onAbort } from '../base/signals.js';
 import type { CallFailure } from '../net/dial/grpc-call.js';
 import {
   type AttemptHistory,
@@ -14,7 +15,7 @@ import {
   reasonAtDeadline,
 } from '../retry/retry.js';
 import { answerWithinMs } from '../rpc/call.js';
-import { cancelled, onAbort } from './cancellation.js';
+import { cancelled } from './cancellation.js';
 
 /** How one attempt went. */
 export type AttemptResult<Response> =

@@ -1,23 +1,6 @@
 import type { Cancel, Clock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
-
-/** Many calls share one signal, and Node warns of a leak at the eleventh listener. So each signal gets one. */
-const listeners = new WeakMap<AbortSignal, Set<() => void>>();
-
-/** Calls the listener when the signal is aborted; at once if it is already. */
-export function onAbort(signal: AbortSignal | undefined, listener: () => void): Cancel {
-  if (signal?.aborted) listener();
-  if (!signal || signal.aborted) return () => undefined;
-  const all = listeners.get(signal) ?? new Set();
-  if (!listeners.has(signal)) {
-    listeners.set(signal, all);
-    signal.addEventListener('abort', () => {
-      for (const each of all) each();
-    });
-  }
-  all.add(listener);
-  return () => void all.delete(listener);
-}
+import { onAbort } from '../base/signals.js';
 
 export function cancelled(signal: AbortSignal | undefined, mayBeApplied = false): KeychainError {
   return mayBeApplied

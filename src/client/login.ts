@@ -1,11 +1,20 @@
 import { isMendedByLogin } from '../auth/token.js';
-import { KeychainError } from '../base/errors.js';
+import type { Clock } from '../base/clock.js';
+import { isUnanswered, KeychainError } from '../base/errors.js';
 import type { LoginResponse } from '../gen/keychaindb/v1/kv.js';
-import { unlessAborted } from './cancellation.js';
+import { pauseUnless, unlessAborted } from './cancellation.js';
+
+/** Milliseconds before a login that got no answer is tried again. */
+const retryMs = 100;
+
+/** Does the caller wait for another login, after one that got no answer? */
+type StillWaits = () => boolean;
 
 /** Logs a client in when its first operation needs it, and again when its token is too old. */
 export class Login {
   readonly #ask: () => Promise<LoginResponse>;
+  readonly #clock: Clock;
+  readonly #closed: AbortSignal;
   /** Undefined: nobody has logged in, or the cluster needs no users. */
   #token: string | undefined;
   #isDone = false;
@@ -13,41 +22,57 @@ export class Login {
   #running: Promise<void> | undefined;
 
   /** @param ask sends user and password to a proxy */
-  constructor(ask: () => Promise<LoginResponse>) {
+  constructor(ask: () => Promise<LoginResponse>, clock: Clock, closed: AbortSignal) {
     this.#ask = ask;
+    this.#clock = clock;
+    this.#closed = closed;
   }
 
   readonly token = (): string | undefined => this.#token;
 
   /** Does some work as the user; once more if the token was too old. */
-  async during<Result>(work: () => Promise<Result>, signal?: AbortSignal): Promise<Result> {
-    await (signal ? unlessAborted(signal, async () => this.ready()) : this.ready());
+  async during<Result>(
+    work: () => Promise<Result>,
+    stillWaits: StillWaits,
+    signal?: AbortSignal,
+  ): Promise<Result> {
+    await (signal
+      ? unlessAborted(signal, async () => this.ready(stillWaits))
+      : this.ready(stillWaits));
     const token = this.#token;
     try {
       return await work();
     } catch (thrown) {
       // The error of a cancelled write says whether it may have been applied.
       if (signal?.aborted) throw thrown;
-      await unlessAborted(signal, () => this.renewToken(thrown, token));
+      await unlessAborted(signal, () => this.renewToken(thrown, token, stillWaits));
       return work();
     }
   }
 
   /** Logs in again if that may help after this refusal; otherwise rejects with the refusal. */
-  async renewToken(refusal: unknown, refused: string | undefined): Promise<void> {
+  async renewToken(
+    refusal: unknown,
+    refused: string | undefined,
+    stillWaits: StillWaits,
+  ): Promise<void> {
     if (!(refusal instanceof KeychainError && isMendedByLogin(refusal.reason))) throw refusal;
     // Another operation may have logged in meanwhile.
     if (this.#token === refused) this.#isDone = false;
-    await this.ready();
+    await this.ready(stillWaits);
   }
 
   /** Pending while the client logs in. Rejects if it can't. */
-  ready(): Promise<void> | undefined {
+  ready(stillWaits: StillWaits): Promise<void> | undefined {
     if (this.#isDone) return undefined;
     this.#running ??= this.#run().finally(() => {
       this.#running = undefined;
     });
-    return this.#running;
+    return this.#running.catch(async (thrown: unknown) => {
+      if (!isUnanswered(thrown) || this.#closed.aborted || !stillWaits()) throw thrown;
+      await pauseUnless(this.#clock, retryMs, this.#closed);
+      await this.ready(stillWaits);
+    });
   }
 
   async #run(): Promise<void> {

@@ -145,9 +145,10 @@ async function putWithTtl(
   } catch (thrown) {
     // If the put may have been applied, the end of the lease would delete the key early.
     if (!isUnanswered(thrown)) {
-      await operations
-        .run('revokeLease', { id, request: undefined }, options)
+      const revoked = operations
+        .run('revokeLease', { id, request: undefined }, { ...options, signal: undefined })
         .catch(() => undefined);
+      if (!options.signal?.aborted) await revoked;
     }
     throw thrown;
   }

@@ -61,7 +61,7 @@ export class Operations {
     this.#writeIds = new WriteIds(random.bytes(16));
     if (user !== undefined) {
       const asked = askedOf('login', { user, password, key: noBytes, local: false });
-      this.login = new Login(() => this.#send(asked, {}, readerOf('login')));
+      this.login = new Login(() => this.#send(asked, {}, readerOf('login')), clock, this.closed);
     }
     const token = this.login?.token;
     const targetAt = (address: string, isLearned: boolean): Target => {
@@ -128,7 +128,12 @@ export class Operations {
   }
 
   asUser<Response>(work: () => Promise<Response>, options?: OperationOptions): Promise<Response> {
-    return this.login === undefined ? work() : this.login.during(work, options?.signal);
+    const { login, clock } = this;
+    if (login === undefined) return work();
+    // Calls share a login, which has the client's timeout. A call with a longer one waits for as many logins as fit.
+    const lastLoginAt = clock.monotonic() + this.timeoutOf(options) - this.timeoutOf();
+    const stillWaits = (): boolean => clock.monotonic() < lastLoginAt && !options?.signal?.aborted;
+    return login.during(work, stillWaits, options?.signal);
   }
 
   /** Aborted when the client is closed. */

@@ -107,7 +107,7 @@ export class Watches {
       if (!isOver)
         watch = this.#watches.open(start, { isFull: () => reader.isFull(), tell, refuse }, login);
     };
-    const opened = login?.ready()?.then(open, refuse) ?? Promise.resolve(open());
+    const opened = login?.ready(() => !isOver)?.then(open, refuse) ?? Promise.resolve(open());
     return {
       resume: () => watch?.resume(),
       askProgress: (told) => void opened.then(() => watch?.askProgress(told)),

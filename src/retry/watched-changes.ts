@@ -1,4 +1,6 @@
+import type { Cancel } from '../base/clock.js';
 import type { KeychainError } from '../base/errors.js';
+import { onAbort } from '../base/signals.js';
 import type { KeyChange, WatchStart } from '../gen/keychaindb/v1/kv.js';
 import { byRevision, bytesOfChange } from '../wire/watch-parts.js';
 import type { Watching, WatchReader } from './watches.js';
@@ -33,20 +35,23 @@ export function watchedChanges(
   const unread = new Unread();
   const watch = watches.open(start, unread);
   let isClosed = false;
+  let forgetSignal: Cancel | undefined;
   const close = (): void => {
     if (!isClosed) watch.close();
     isClosed = true;
-    signal?.removeEventListener('abort', close);
+    forgetSignal?.();
     unread.wake();
   };
-  signal?.addEventListener('abort', close);
-  if (signal?.aborted) close();
+  forgetSignal = onAbort(signal, close);
   async function* read(): AsyncGenerator<WatchedChanges, void> {
     try {
       while (!isClosed) {
         for (const told of await unread.take()) {
-          yield* byRevision(told.changes);
-          if (progress && told.changes.length === 0) yield told;
+          const isMark = progress && told.changes.length === 0;
+          for (const each of isMark ? [told] : byRevision(told.changes)) {
+            if (isClosed) return;
+            yield each;
+          }
         }
         watch.resume();
       }

@@ -43,7 +43,11 @@ export interface OpenWatch {
 export interface WatchLogin {
   token(): string | undefined;
   /** Logs in again after this refusal of a token. Rejects with the error that ends the watch. */
-  renewToken(refusal: KeychainError, refused: string | undefined): Promise<unknown>;
+  renewToken(
+    refusal: KeychainError,
+    refused: string | undefined,
+    stillWaits: () => boolean,
+  ): Promise<unknown>;
 }
 
 /** Opens watches that outlive the processes that serve them. */
@@ -364,7 +368,7 @@ export class ResumingWatches implements Watching {
     try {
       if (watch.login === undefined || watch.earlyRefusals === earlyRefusalsMax) throw refusal;
       if (isEarly && refusal.reason === 'TOKEN_REVOKED') await pause(clock, revokedPauseMs);
-      await watch.login.renewToken(refusal, watch.token);
+      await watch.login.renewToken(refusal, watch.token, () => this.#watches.has(watch));
     } catch (thrown) {
       if (this.#watches.delete(watch)) watch.reader.refuse(KeychainError.from(thrown));
       return;

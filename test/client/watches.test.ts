@@ -1,6 +1,6 @@
 import t from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
-import type { KeychainError, WatchOptions } from '../../src/client/client.js';
+import { KeychainError, type WatchOptions } from '../../src/client/client.js';
 import { Login } from '../../src/client/login.js';
 import { Rotation } from '../../src/client/rotation.js';
 import { Watches } from '../../src/client/watches.js';
@@ -16,8 +16,9 @@ import { FakeChannel } from '../support/fake-channel.js';
 import { ManualClock, settled } from '../support/manual-clock.js';
 
 /** A client of two proxies; the test plays the proxies. */
-function startClient(t: { teardown(work: () => void): void }, login?: Login) {
+function startClient(t: { teardown(work: () => void): void }, ask?: () => Promise<LoginResponse>) {
   const clock = new ManualClock();
+  const login = ask && new Login(ask, clock, new AbortController().signal);
   const streams: FakeChannel<WatchRequest, WatchResponse>[] = [];
   const proxy = (name: string) => ({
     connection: {
@@ -149,11 +150,10 @@ t.test('only the newest mark of progress is kept for an application that is busy
 
 t.test('a watch goes on with a new token, but not for ever if each is refused', async (t) => {
   let logins = 0;
-  const login = new Login(async () => ({
+  const client = startClient(t, async () => ({
     ...LoginResponse.decode(noBytes),
     token: `t${++logins}`,
   }));
-  const client = startClient(t, login);
   const { over } = client.read({ revision: 5 });
   await settled();
   await client.tell(1, [5, 6], 6);
@@ -174,4 +174,39 @@ t.test('a watch that is too large for a message is refused alone', async (t) => 
   client.read({ revision: 5 });
   t.equal(await client.read({ key: Buffer.alloc(25 << 20) }).over, 'KEY_TOO_LARGE');
   t.same(client.asked(), [['p1', '1 from 5']]);
+});
+
+t.test('a watch waits through an outage of logins, until it is ended', async (t) => {
+  let [logins, isDown] = [0, true];
+  const client = startClient(t, async () => {
+    logins += 1;
+    if (isDown) throw new KeychainError('DEADLINE', 'no answer');
+    return LoginResponse.decode(noBytes);
+  });
+  const ending = new AbortController();
+  const { over } = client.read({ revision: 5, signal: ending.signal });
+  await settled();
+  for (const id of [1, 2]) {
+    isDown = false;
+    await client.clock.pass(100);
+    t.equal(client.asked().at(-1)?.at(-1), `${id} from 5`);
+    isDown = true;
+    await client.refuse(id, 'TOKEN_EXPIRED');
+  }
+  ending.abort();
+  t.equal(await over, 'ended');
+  await client.clock.pass(100);
+  const before = logins;
+  await client.clock.pass(1_000);
+  t.equal(logins, before);
+});
+
+t.test('a watch yields none of its unread changes after its signal', async (t) => {
+  const client = startClient(t);
+  const ending = new AbortController();
+  const watch = client.watches.open({ revision: 5, signal: ending.signal });
+  await client.tell(1, [5, 6, 7], 7);
+  t.match(await watch.next(), { value: { revision: 5 } });
+  ending.abort();
+  t.ok((await watch.next()).done);
 });

@@ -200,3 +200,30 @@ t.test(
     }
   },
 );
+
+t.test('a call with a long timeout outlasts a login that gets no answer', async (t) => {
+  const relay = await Relay.listen(server.endpoints[0] ?? '');
+  t.teardown(() => relay.close());
+  relay.freezeNext();
+  const root = clientFor(t, {
+    endpoints: [relay.address],
+    timeoutMs: 2_000,
+    user: 'root',
+    password: 'secret',
+  });
+  await t.resolves(root.put('late', '', { timeoutMs: 30_000 }));
+});
+
+t.test(
+  'three test servers survive a kill right after their start, and after a restart',
+  async (t) => {
+    const three = await startTestServer({ servers: 3 });
+    t.teardown(three.stop);
+    for (const index of [0, 1]) {
+      await three.kill(index);
+      await t.resolves(three.client.put('key', '', { timeoutMs: 30_000 }));
+      await three.restart(index);
+      t.equal((await three.client.members()).members.length, 3);
+    }
+  },
+);
