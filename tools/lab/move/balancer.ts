@@ -1,10 +1,11 @@
+import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { freeAddresses } from '../../../src/net/socket/free-ports.js';
 import { Program } from '../programs/program.js';
-import type { Pair } from './pair.js';
+import type { Pair, Tool } from './pair.js';
 
 const manual = new URL('../../../../docs/moving-from-etcd.md', import.meta.url);
 
@@ -47,16 +48,18 @@ export class Balancer {
   /** @param work runs before the first switch, and after each */
   async moveThereAndBack(work: () => Promise<void>): Promise<void> {
     const pair = this.#pair;
+    const commands = readFileSync(manual, 'utf8').matchAll(/^\$ keychaindb move ([\w -]*\w)/gm);
+    const next = (): Tool => pair.move(...(commands.next().value?.[1]?.split(' ') ?? []));
     await pair.restore();
-    const follower = await pair.move('follow').says(/copying from etcd/);
+    const follower = await next().says(/copying from etcd/);
     await work();
-    await pair.move('status').exitsWith(0);
-    await pair.move('switch', '--to=keychaindb').exitsWith(0);
+    await next().exitsWith(0);
+    assert.match(await next().exitsWith(0), /KeychainDB takes the writes/);
     await this.#toEtcd('disable server', 'shutdown sessions server');
-    await pair.move('follow', '--etcd-is-closed').says(/copying from KeychainDB/);
+    await next().says(/copying from KeychainDB/);
     await follower.kill('SIGINT');
     await work();
-    await pair.move('switch', '--to=etcd').exitsWith(0);
+    assert.match(await next().exitsWith(0), /etcd takes the writes/);
     await this.#toEtcd('enable server');
     await work();
     await pair.move('status').exitsWith(0);
