@@ -105,7 +105,9 @@ function patched({ name, edits }: Mutant): ReadonlyMap<string, string> {
 /** The copies of all defects are hard links to this one. */
 const pristine = mkdtempSync(join(tmpdir(), 'mutants-'));
 process.once('exit', () => rmSync(pristine, { recursive: true }));
-const filter = (file: string): boolean => !/\.(map|d\.ts)$/.test(file);
+/** A test reads the source maps of the bundle. */
+const filter = (file: string): boolean =>
+  file.includes('/dist/program/') || !/\.(map|d\.ts)$/.test(file);
 cpSync(join(root, 'dist'), join(pristine, 'dist'), { recursive: true, filter });
 
 /** A copy of the build with a defect. */
