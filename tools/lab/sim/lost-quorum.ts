@@ -122,7 +122,8 @@ export class LostQuorum {
       if (!serves(machine) && !node.state.replica.isCurrent) return false;
       const isSpare = everyoneIn(node.view).some((m) => m.id === id && m.spare);
       if (!isSpare && !serves(machine)) return false;
-      const voters = running.flatMap((each) => each.raft ?? []);
+      // A voter may have been in a power cut when this call began.
+      const voters = cluster.machines.flatMap((each) => (each.isUp && each.raft) || []);
       if (raft === undefined) return isSpare || machine.isSpare || voters.length >= coordinatorsMax;
       return voters.every(({ appliedEntry }) => isVoter(appliedEntry.group, raft.id));
     };
