@@ -9,7 +9,7 @@ import { serveGrpc } from './grpc/server.js';
 import type { Endpoint, Listener } from './http/endpoint.js';
 import { Router } from './http/router.js';
 import { Http2Server } from './http2/server.js';
-import { type PortSecurity, secured } from './secure-port.js';
+import { type PortSecurity, plainRefusals, refusePlainStream, secured } from './secure-port.js';
 import { type Protocols, SharedPort } from './shared-port.js';
 
 /** Milliseconds that the running calls of clients may take when a listener closes: more than the 5 s of a call without a deadline. */
@@ -41,6 +41,8 @@ export async function listen(options: ListenOptions): Promise<Listener> {
     serveGrpc(new Guard({ ...guard.options, methods: [] }), router?.open),
   );
   const framed = new FramedServer(guard);
+  const withoutTls = new Http2Server(refusePlainStream);
+  const refusals = plainRefusals(withoutTls.take);
 
   const drop = (socket: Socket): void => void socket.destroy();
   const viewed = firstView(options);
@@ -48,7 +50,9 @@ export async function listen(options: ListenOptions): Promise<Listener> {
   const open = (at: string, flag: string, all: Protocols): Promise<SharedPort> => {
     const protocols = options.isHttp1Only ? { ...all, http2: drop, frames: drop } : all;
     return SharedPort.listen(at, flag, {
-      ...(security === undefined ? protocols : secured(protocols, { ...security, alpn }, viewed)),
+      ...(security === undefined
+        ? protocols
+        : secured(protocols, refusals, { ...security, alpn }, viewed)),
       admits: options.admits,
     });
   };
@@ -70,6 +74,7 @@ export async function listen(options: ListenOptions): Promise<Listener> {
       const closed = Promise.all([
         http2.close(drainMs),
         routesOnly.close(drainMs),
+        withoutTls.close(0),
         router?.close(drainMs),
         framesClosed,
       ]);

@@ -1,15 +1,19 @@
-import { createServer as createHttp2Server } from 'node:http2';
 import type { Socket } from 'node:net';
 import { createServer as createTlsServer } from 'node:tls';
+import { noBytes } from '../base/bytes.js';
 import { httpNumber, KeychainError } from '../base/errors.js';
 import type { Access } from '../rpc/access.js';
 import { closingOf, FrameConnection } from './frames/connection.js';
+import { firstHeaders } from './grpc/call.js';
 import { errorHeaders } from './grpc/errors.js';
-import { isGrpc } from './grpc/server.js';
+import { answered, isGrpc } from './grpc/server.js';
+import { encodedHeaders } from './hpack/header-encoder.js';
 import { lastResponse } from './http/malformed.js';
 import { errorJson } from './http/route.js';
+import { headerOf } from './http2/request-head.js';
+import type { OpenStream } from './http2/server.js';
 import type { Protocols, TakeConnection, TlsConnections } from './shared-port.js';
-import { endGently, lingerMs } from './socket/sockets.js';
+import { endGently } from './socket/sockets.js';
 import type { Certificates } from './tls/certificates.js';
 import { peerOf } from './tls/peer.js';
 
@@ -31,11 +35,12 @@ export interface PortSecurity {
 /** The protocols of an address behind TLS. @param viewed resolves when clients need not wait for the first view any longer */
 export function secured(
   inside: Protocols,
+  refusals: Protocols,
   security: PortSecurity,
   viewed: Promise<void>,
 ): Protocols {
   const tls = { inside, open: terminator(security, viewed) };
-  return { ...(security.acceptsPlain ? inside : plainRefusals()), tls };
+  return { ...(security.acceptsPlain ? inside : refusals), tls };
 }
 
 function terminator(
@@ -76,33 +81,33 @@ function terminator(
   };
 }
 
-/** Answers every request without TLS with the same error, in the words of each protocol. */
-function plainRefusals(): Protocols {
-  const error = new KeychainError(
+function tlsNeeded(): KeychainError {
+  return new KeychainError(
     'TLS_NEEDED',
     'this address speaks TLS only: connect with TLS and the CA of the cluster (keychaindb: --cacert FILE; over HTTP: https://)',
   );
+}
+
+/** Answers a request of HTTP/2 that came without TLS. The rest of the request is not read. */
+export const refusePlainStream: OpenStream = (stream, head) => {
+  const error = tlsNeeded();
+  if (isGrpc(headerOf(head, 'content-type'))) {
+    stream.end(encodedHeaders([...firstHeaders, ...Object.entries(errorHeaders(error))]));
+    return answered;
+  }
+  const headers = { ':status': `${httpNumber[error.status]}`, 'content-type': 'application/json' };
+  stream.begin(encodedHeaders(Object.entries(headers)));
+  if (head.method !== 'HEAD') stream.send(Buffer.from(errorJson(error)));
+  stream.end(noBytes);
+  return answered;
+};
+
+/** Answers every request without TLS with the same error, in the words of each protocol. @param http2 serves `refusePlainStream` */
+export function plainRefusals(http2: TakeConnection): Protocols {
+  const error = tlsNeeded();
   const ignore = (): void => undefined;
-  const http2 = createHttp2Server({ settings: { maxConcurrentStreams: 16 } });
-  http2.on('session', (session) => {
-    session.setTimeout(lingerMs, () => session.destroy());
-    session.on('error', ignore);
-  });
-  http2.on('stream', (stream, headers) => {
-    stream.on('error', ignore);
-    if (isGrpc(headers['content-type'])) {
-      const head = { ':status': 200, 'content-type': 'application/grpc+proto' };
-      stream.respond({ ...head, ...errorHeaders(error) }, { endStream: true });
-      // The rest of the request is not read.
-      stream.close();
-    } else {
-      stream.respond({ ':status': httpNumber[error.status], 'content-type': 'application/json' });
-      if (stream.writable) stream.end(errorJson(error));
-    }
-    stream.session?.close();
-  });
   return {
-    http2: (socket) => http2.emit('connection', socket),
+    http2,
     http1: (socket) => {
       socket.on('error', ignore).resume();
       socket.write(lastResponse(`${httpNumber[error.status]} ${error.status}`, error));

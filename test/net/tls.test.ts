@@ -1,8 +1,11 @@
+import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { copyFile } from 'node:fs/promises';
+import { connect as connectHttp2 } from 'node:http2';
 import { request } from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { text as textOf } from 'node:stream/consumers';
 import { connect } from 'node:tls';
 import { Client } from '@grpc/grpc-js';
 import t, { type Test } from 'tap';
@@ -22,6 +25,7 @@ import { SecureConnector } from '../../src/net/tls/secure-connector.js';
 import { Access } from '../../src/rpc/access.js';
 import type { Call } from '../../src/rpc/call.js';
 import { stream as streamMethod, unary } from '../../src/rpc/method.js';
+import { hangUp } from '../../tools/lab/base/hang-up.js';
 import { listenWith } from '../../tools/lab/base/listener.js';
 import { Certified, connectorOf, type Files } from '../support/certified.js';
 
@@ -179,6 +183,18 @@ t.test('a client without TLS is told to use TLS, in its own protocol', async (t)
   const answer = await fetch(`http://${address}/livez`);
   t.equal(answer.status, 401);
   t.match(await answer.json(), { details: [{ reason: 'TLS_NEEDED' }] });
+
+  const session = connectHttp2(`http://${address}`);
+  t.teardown(() => hangUp(session));
+  const ask = async (method: string, type: string) => {
+    const request = session.request({ ':method': method, 'content-type': type }).end();
+    const [[head], body] = await Promise.all([once(request, 'response'), textOf(request)]);
+    return `${head[':status']} ${head['grpc-status'] ?? body}`;
+  };
+  const calls = Array.from({ length: 50 }, () => ask('POST', 'application/grpc'));
+  t.same(await Promise.all(calls), Array(50).fill('200 16'), 'many calls on one connection');
+  t.match(await ask('GET', 'text/plain'), /^401 .*TLS_NEEDED/);
+  t.equal(await ask('HEAD', 'text/plain'), '401 ');
 });
 
 t.test('while a cluster changes to TLS, an address accepts both', async (t) => {

@@ -11,7 +11,7 @@ import { headerOf, type RequestHead } from '../http2/request-head.js';
 import type { Http2Stream } from '../http2/stream.js';
 import { errorHeaders, escaped, fitted } from './errors.js';
 
-const firstHeaders: readonly Header[] = [
+export const firstHeaders: readonly Header[] = [
   [':status', '200'],
   ['content-type', 'application/grpc+proto'],
 ];

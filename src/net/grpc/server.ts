@@ -20,7 +20,7 @@ import { peerOf } from '../tls/peer.js';
 import { GrpcCall, messageHeadBytes } from './call.js';
 
 const otherMedia = encodedHeaders([[':status', '415']]);
-const answered: StreamOwner = {
+export const answered: StreamOwner = {
   data: () => undefined,
   ended: () => undefined,
   closed: () => undefined,
