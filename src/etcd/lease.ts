@@ -1,4 +1,5 @@
 import { type Clock, pause } from '../base/clock.js';
+import { isUnanswered } from '../base/errors.js';
 import { ttlSecondsMax } from '../data/lease.js';
 import {
   type LeaseGrantRequest,
@@ -11,7 +12,7 @@ import type { Acceptor } from '../wire/channel.js';
 import { type EtcdCall, type Translation, translation } from './call.js';
 import { etcdError, failStream, reasonOf } from './errors.js';
 import { etcdLease, ownLease } from './keys.js';
-import { newestRevision } from './revision.js';
+import { lacksLeader, newestRevision } from './revision.js';
 import { inBatches } from './streams.js';
 
 /** The shortest time of a lease, in seconds: with etcd's own settings, this is one and a half election time-outs. */
@@ -75,8 +76,16 @@ function noLease(thrown: unknown): undefined {
 }
 
 const end = Symbol('end');
-/** Milliseconds before the keepalives that a full queue has refused are sent again. */
-const overloadedMs = 50;
+/** Milliseconds before a keepalive is sent again. */
+const retryMs = 50;
+/** Deadlines that one keepalive may miss while the chain is not stalled. */
+const timeoutsMax = 3;
+
+/** Serves all keepalives of a lease that arrive before it begins: clients repeat a keepalive while it is unanswered. */
+interface Renewal {
+  readonly request: LeaseKeepAliveRequest;
+  answer?: Promise<LeaseKeepAliveResponse | undefined>;
+}
 
 /** Answers keepalives in their order. The stream ends after the last answer to a client that sends nothing more. */
 export function acceptKeepAlives(
@@ -84,41 +93,39 @@ export function acceptKeepAlives(
   clock: Clock,
 ): Acceptor<LeaseKeepAliveResponse, LeaseKeepAliveRequest> {
   return (channel) => {
-    // The end of the stream would cost the client all its leases, and its next stream would bring the same load again.
-    const renew = async (
-      call: EtcdCall,
-      request: LeaseKeepAliveRequest,
-    ): Promise<LeaseKeepAliveResponse> => {
-      for (let attempt = call; ; attempt = begin(channel.token)) {
+    const waiting = new Map<string, Renewal>();
+    // The next stream of the client would bring the same load again. So only a server without a chain sends the client away.
+    const renew = async (request: LeaseKeepAliveRequest): Promise<Awaited<Renewal['answer']>> => {
+      waiting.delete(request.ID);
+      for (let timeouts = 0; !channel.isClosed; await pause(clock, retryMs)) {
         try {
-          return await keepAlive(attempt, request);
+          return await keepAlive(begin(channel.token), request);
         } catch (thrown) {
-          if (reasonOf(thrown) !== 'OVERLOADED' || channel.isClosed) throw thrown;
-          await pause(clock, overloadedMs);
+          if (reasonOf(thrown) === 'OVERLOADED') continue;
+          timeouts += 1;
+          const isBusy = isUnanswered(thrown) && !(await lacksLeader(begin(channel.token)));
+          if (!isBusy || timeouts > timeoutsMax) failStream(channel, thrown);
         }
       }
+      return undefined;
     };
-    const add = inBatches<LeaseKeepAliveRequest | typeof end>(channel, async (messages) => {
-      const requests = messages.filter((message) => message !== end);
-      try {
-        const call = begin(channel.token);
-        // Clients repeat a keepalive while it is unanswered. All of a batch have arrived before it runs, so one renewal serves them.
-        const renewals = new Map<string, Promise<LeaseKeepAliveResponse>>();
-        const answers = requests.map((request) => {
-          const renewal = renewals.get(request.ID) ?? renew(call, request);
-          renewals.set(request.ID, renewal);
-          return renewal;
-        });
-        for (const answer of await Promise.all(answers)) {
-          if (!channel.send(answer)) channel.close('the client does not read its answers');
-        }
-        // A client sends the keepalives of all its leases at once: thousands of answers need more than one queue.
-        await channel.drained();
-        if (requests.length < messages.length) channel.close('ended by the client');
-      } catch (thrown) {
-        failStream(channel, thrown);
+    const add = inBatches<Renewal | typeof end>(channel, async (messages) => {
+      const renewals = messages.filter((message) => message !== end);
+      for (const renewal of renewals) renewal.answer ??= renew(renewal.request);
+      for (const renewal of renewals) {
+        const answer = await renewal.answer;
+        if (answer === undefined) return;
+        if (!channel.send(answer)) channel.close('the client does not read its answers');
       }
+      // A client sends the keepalives of all its leases at once: thousands of answers need more than one queue.
+      await channel.drained();
+      if (renewals.length < messages.length) channel.close('ended by the client');
     });
-    return { message: add, finished: () => add(end), closed: () => undefined };
+    const message = (request: LeaseKeepAliveRequest): void => {
+      const renewal = waiting.get(request.ID) ?? { request };
+      waiting.set(request.ID, renewal);
+      add(renewal);
+    };
+    return { message, finished: () => add(end), closed: () => undefined };
   };
 }

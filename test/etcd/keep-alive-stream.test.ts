@@ -1,5 +1,5 @@
 import t from 'tap';
-import { KeychainError } from '../../src/base/errors.js';
+import { KeychainError, type Reason } from '../../src/base/errors.js';
 import type { EtcdCall } from '../../src/etcd/call.js';
 import { acceptKeepAlives } from '../../src/etcd/lease.js';
 import type {
@@ -32,22 +32,45 @@ t.test('a client may keep thousands of leases alive at once', async (t) => {
   t.notOk(channel.isClosed);
 });
 
-t.test('a full queue ends no stream, and repeated keepalives share a renewal', async (t) => {
+/** A stream whose renewals fail for the reason that `fault` gives. */
+function streamWith(fault: (id: string, count: number) => Reason | undefined, isStalled = false) {
   const nobody = { message: () => undefined, closed: () => undefined };
   const channel = new FakeChannel<LeaseKeepAliveResponse, LeaseKeepAliveRequest>('', nobody);
   const clock = new ManualClock();
   const asked: string[] = [];
-  const run = async (_: string, { id }: { id: string }) => {
-    if (asked.push(id) === 1) throw new KeychainError('OVERLOADED', 'full');
+  const run = async (verb: string, { id }: { id: string }) => {
+    const reason = verb === 'keepLeaseAlive' ? fault(id, asked.push(id)) : 'DEADLINE';
+    if (reason !== undefined) throw new KeychainError(reason, 'as the test wants');
     return call.run('keepLeaseAlive', { id });
   };
-  const stream = acceptKeepAlives(() => ({ ...call, run }) as unknown as EtcdCall, clock)(channel);
-  for (const ID of '1222') stream.message({ ID });
-  await clock.pass(1_000);
-  t.same(
-    channel.sent.map(({ ID }) => ID),
-    [...'1222'],
-  );
-  t.same(asked, [...'112']);
-  t.notOk(channel.isClosed);
+  const begin = () => ({ ...call, run, isStalled }) as unknown as EtcdCall;
+  const stream = acceptKeepAlives(begin, clock)(channel);
+  return async (ids: string) => {
+    for (const ID of ids) stream.message({ ID });
+    await clock.pass(1_000);
+    await new Promise(setImmediate);
+    const answered = channel.sent.map(({ ID }) => ID).join('');
+    return { asked: asked.join(''), answered, isClosed: channel.isClosed };
+  };
+}
+
+for (const reason of ['OVERLOADED', 'DEADLINE'] as const) {
+  t.test(`${reason} ends no stream, and repeated keepalives share a renewal`, async (t) => {
+    const send = streamWith((_, count) => (count === 1 ? reason : undefined));
+    const answered = `1${'2'.repeat(3_000)}`;
+    t.same(await send(answered), { asked: '112', answered, isClosed: false });
+    t.equal((await send('2')).asked, '1122', 'a later keepalive has its own renewal');
+  });
+}
+
+t.test('an answer does not wait for a later keepalive', async (t) => {
+  const send = streamWith((id) => (id === '3' ? 'OVERLOADED' : undefined));
+  t.has(await send('123'), { answered: '12', isClosed: false });
+});
+
+t.test('a server that cannot renew ends the stream, and drops its backlog', async (t) => {
+  const ended = { answered: '', isClosed: true };
+  t.same(await streamWith(() => 'DEADLINE', true)('12'), { ...ended, asked: '1' }, 'cut off');
+  t.same(await streamWith(() => 'DEADLINE')('12'), { ...ended, asked: '1111' }, 'always late');
+  t.same(await streamWith(() => 'NOT_PERMITTED')('12'), { ...ended, asked: '1' }, 'no right');
 });
