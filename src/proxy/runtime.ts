@@ -333,8 +333,9 @@ class RunningProxy implements ProxyHandle {
     caller.answer(result);
     // Without the value this is no final answer: the caller asks again, and only that answer counts.
     if (result.withheldBytes === undefined) {
-      this.#count(result, caller);
-      this.#tracing?.answered(caller, result.result, this.#clock.monotonic());
+      const now = this.#clock.monotonic();
+      this.#count(result, caller, now);
+      this.#tracing?.answered(caller, result.result, now);
     }
   }
 
@@ -342,13 +343,17 @@ class RunningProxy implements ProxyHandle {
    * Some answers say nothing about this proxy: to a read of a named node, to a time-out that is too short, and to a local read, which
    * any node answers.
    */
-  #count({ result }: OperationResult, { operation: { operation, timeoutMs } }: Caller): void {
+  #count(
+    { result }: OperationResult,
+    { operation: { operation, timeoutMs } }: Caller,
+    now: number,
+  ): void {
     const reason = result?.$case === 'error' ? result.value.reason : '';
     if (memberOf(operation) !== '' || isLocalRead(operation)) return;
     if (timeoutMs < shortMs && reasonStatus(reason) === 'DEADLINE_EXCEEDED') return;
     // These would keep the proxy unready for seconds after a switch.
     if (reason === 'STANDBY') return;
-    this.#recent.count(reasonStatus(reason), this.#clock.monotonic());
+    this.#recent.count(reasonStatus(reason), now);
   }
 
   get trouble(): string {
