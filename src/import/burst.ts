@@ -59,7 +59,10 @@ export class BurstSender {
   }
 
   close(): void {
-    this.#session?.destroy();
+    const session = this.#session;
+    this.#session = undefined;
+    // Node 20 corrupts its heap if a session is destroyed during an event of one of its streams.
+    setImmediate(() => session?.destroy());
   }
 
   #connected(): ClientHttp2Session {

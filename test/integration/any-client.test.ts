@@ -14,6 +14,7 @@ import t, { type Test } from 'tap';
 import { KVService, PutRequest } from '../../src/gen/etcdserverpb/kv.js';
 import { MaintenanceService, SnapshotResponse } from '../../src/gen/etcdserverpb/maintenance.js';
 import { WatchService } from '../../src/gen/etcdserverpb/watch.js';
+import { hangUp } from '../../tools/lab/base/hang-up.js';
 import { grpcFrame } from '../../tools/lab/http2/client-frames.js';
 import { filesOf } from '../../tools/lab/processes/command-lines.js';
 import { restartWith } from '../../tools/lab/programs/secure-servers.js';
@@ -37,7 +38,7 @@ const ca = readFileSync(caFile);
 
 function dial(t: Test, url = `http://${address}`, settings: Settings = {}): ClientHttp2Session {
   const session = connect(url, { ca, settings, maxSessionMemory: 1_000 });
-  t.teardown(() => session.destroy());
+  t.teardown(() => hangUp(session));
   return session;
 }
 

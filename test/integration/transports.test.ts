@@ -24,6 +24,7 @@ import type { Call, Connection } from '../../src/rpc/call.js';
 import { LocalNetwork } from '../../src/rpc/network.js';
 import { startServer } from '../../src/server/roles/server.js';
 import { traceIdOf } from '../../src/wire/trace-context.js';
+import { hangUp } from '../../tools/lab/base/hang-up.js';
 import { grpcFrame } from '../../tools/lab/http2/client-frames.js';
 
 /*
@@ -143,7 +144,7 @@ const sessions = new Map(
   endpoints.map(({ at }) => [at, connectHttp2(`http://${at}`, { maxSessionMemory: 1_000 })]),
 );
 t.teardown(() => {
-  for (const session of sessions.values()) session.destroy();
+  for (const session of sessions.values()) void hangUp(session);
 });
 
 /** The response is not read before `status` is called. */

@@ -10,6 +10,7 @@ import t, { type Test } from 'tap';
 import { statusOf } from '../../src/backup/snapshot-file.js';
 import { Authority, lifetimeOf } from '../../src/cmd/verbs/certs.js';
 import { freePorts } from '../../src/net/socket/free-ports.js';
+import { hangUp } from '../../tools/lab/base/hang-up.js';
 import { EtcdClient, type Fields } from '../../tools/lab/etcd-api/client.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
 import { tlsFlags } from '../../tools/lab/processes/command-lines.js';
@@ -184,7 +185,7 @@ class Workload {
 
     const session = connect(url, { ca: readFileSync(ca) });
     const [headers] = await once(session.request({ ':path': '/health' }).resume(), 'response');
-    session.destroy();
+    void hangUp(session);
     t.equal(headers[':status'], 200, `${name}: routes pass, too`);
   }
 

@@ -6,6 +6,7 @@ import t, { type Test } from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
 import { WatchCreateRequest, WatchService } from '../../src/gen/etcdserverpb/watch.js';
 import { KVService, WatchStart } from '../../src/gen/keychaindb/v1/kv.js';
+import { hangUp } from '../../tools/lab/base/hang-up.js';
 import { until } from '../../tools/lab/base/until.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
 
@@ -23,7 +24,7 @@ type Open = (t: Test, address: string, revision: number) => Promise<Readable>;
 
 async function grpc(t: Test, address: string, path: string, message: Buffer): Promise<Readable> {
   const session = connect(`http://${address}`).on('error', () => undefined);
-  t.teardown(() => session.destroy());
+  t.teardown(() => hangUp(session));
   const stream = session.request({
     ':method': 'POST',
     ':path': path,

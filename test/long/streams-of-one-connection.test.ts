@@ -3,6 +3,7 @@ import { connect } from 'node:http2';
 import t from 'tap';
 import { KVService } from '../../src/gen/etcdserverpb/kv.js';
 import { WatchService } from '../../src/gen/etcdserverpb/watch.js';
+import { hangUp } from '../../tools/lab/base/hang-up.js';
 import { grpcFrame } from '../../tools/lab/http2/client-frames.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
 
@@ -16,7 +17,7 @@ t.test(`one connection carries ${streams} watch streams, and still serves a put`
   const lab = await Lab.start({ servers: 1 });
   const session = connect(`http://${lab.of('proxy')[0]?.grpc}`, { maxSessionMemory: 1_000 });
   t.teardown(() => {
-    session.destroy();
+    void hangUp(session);
     return lab.stop();
   });
   const open = (path: string) =>

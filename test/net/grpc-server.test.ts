@@ -39,6 +39,7 @@ import { RequestMemory, silentSecondsMax } from '../../src/rpc/request-memory.js
 import { ResponseMemory } from '../../src/rpc/response-budget.js';
 import { errorResult } from '../../src/wire/operation-error.js';
 import { formatTraceparent } from '../../src/wire/trace-context.js';
+import { hangUp } from '../../tools/lab/base/hang-up.js';
 import { listenWith } from '../../tools/lab/base/listener.js';
 import { serveBidi } from '../support/grpc-js.js';
 import { kvCalls } from '../support/kv-calls.js';
@@ -174,7 +175,7 @@ interface Asked {
 function dial(t: Tap, { listener }: Pick<Served, 'listener'>): ClientHttp2Session {
   const session = connect(`http://${listener.address}`);
   session.on('error', () => undefined);
-  t.teardown(() => session.destroy());
+  t.teardown(() => hangUp(session));
   return session;
 }
 
@@ -516,7 +517,7 @@ t.test('bodies that never end hold no more than the bound of the process', async
       { 'grpc-status': '4', 'grpc-message': /no byte of it has arrived/ },
       name,
     );
-    session.destroy();
+    void hangUp(session);
     while (arriving.bytes > 0) await new Promise(setImmediate);
   }
 });

@@ -1,6 +1,7 @@
 import { Agent, type IncomingHttpHeaders, request } from 'node:http';
 import { type ClientHttp2Session, connect, constants } from 'node:http2';
 import { addressOf } from '../../../src/base/address.js';
+import { hangUp } from '../base/hang-up.js';
 import { grpcFrame } from '../http2/client-frames.js';
 
 /** `unknown`: a wait was cancelled, or the time was up, so the request may have changed something. */
@@ -84,7 +85,7 @@ export class Transports {
       const ended = ({ 'grpc-status': code, 'grpc-message': text }: IncomingHttpHeaders): void => {
         if (code === undefined) return;
         end(typeOfStatus(Number(code)), `${code} ${text}`);
-        stream.close();
+        setImmediate(() => stream.close());
       };
       stream
         .on('response', ended)
@@ -103,7 +104,7 @@ export class Transports {
 
   close(): void {
     this.#agent.destroy();
-    this.#session.destroy();
+    void hangUp(this.#session);
   }
 }
 

@@ -2,6 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { type ClientHttp2Session, type ClientHttp2Stream, connect } from 'node:http2';
 import { createConnection } from 'node:net';
+import { hangUp } from '../base/hang-up.js';
 import { type Fields, methodNamed } from '../etcd-api/client.js';
 import { passwords } from '../etcd-api/snapshots.js';
 
@@ -98,7 +99,7 @@ export class Crowd {
 
   close(): void {
     this.#isOver = true;
-    for (const session of this.#sessions) session.destroy();
+    for (const session of this.#sessions) void hangUp(session);
   }
 }
 
