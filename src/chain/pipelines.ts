@@ -62,7 +62,7 @@ function ofData(events: NodeEvents, parts: Followers): readonly Observable<unkno
     events.eventsOf('LogDropped').pipe(tap(() => compaction.dropped())),
     events.eventsOf('SnapshotBegun').pipe(
       tap(() => watches.leave()),
-      tap(({ base }) => installer.begin(state.up?.dial ?? 0, base)),
+      tap(({ base, transferred }) => installer.begin(state.up?.dial ?? 0, base, transferred)),
     ),
   ];
 }

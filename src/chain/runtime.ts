@@ -54,7 +54,7 @@ import { isDamaged } from './protocol/disputes.js';
 import type { ChainEvent } from './protocol/events.js';
 import type { ChainEffect, ChainInput, WipeCause } from './protocol/inputs.js';
 import { heartbeatOf } from './protocol/report.js';
-import { spaceReport } from './protocol/space.js';
+import { mayKeepPart, spaceReport } from './protocol/space.js';
 import { type Remembered, startState } from './protocol/start.js';
 import type { NodeIdentity, NodeState } from './protocol/state.js';
 import { mayPeerShow } from './protocol/views.js';
@@ -410,9 +410,11 @@ export class NodeHandle {
     this.#over({ wipe: true, why, above: 0, cause: 'noSpace' });
   }
 
-  /** A store that holds a part of a snapshot is of no use to the next incarnation (R17). */
+  /** A store that holds a part of a snapshot is emptied, unless the next incarnation can resume the transfer (R17). */
   #over(removal: Removal): void {
-    this.#onRemoved({ ...removal, wipe: removal.wipe || this.state.incomplete });
+    const { incomplete, transferred, space } = this.state;
+    const isUseless = incomplete && (transferred === undefined || !mayKeepPart(space.reading));
+    this.#onRemoved({ ...removal, wipe: removal.wipe || isUseless });
   }
 
   #tick(): void {
@@ -424,7 +426,8 @@ export class NodeHandle {
     if (needsProbes(this.state)) this.#vitals.probe();
     this.#changes.look(now);
     if (log.damage !== undefined && !isDamaged(this.state)) this.damaged(log.damage);
-    const { bytes: dataBytes, pastVersions } = this.versions.index;
+    const { bytes, pastVersions } = this.versions.index;
+    const dataBytes = this.state.transferred?.bytes ?? bytes;
     const health = this.#options.health?.();
     const isHeapFull =
       health !== undefined && health.heapBytes >= heapFullShare * health.heapBytesMax;

@@ -33,6 +33,17 @@ export function encodeSealed<Message>(
   return { bytes, sealed };
 }
 
+/** The bytes that `seal` would append. */
+export function checksumFor(key: Uint8Array, value: Uint8Array): Uint8Array {
+  const checksum = allocate(checksumBytes);
+  setUint32(checksum, 0, checksumOf(key, value));
+  return checksum;
+}
+
+export function checksumIn(sealed: Uint8Array): Uint8Array {
+  return sealed.subarray(-checksumBytes);
+}
+
 export function putSealed(key: Uint8Array, value: Uint8Array): Put {
   return put(key, seal(key, value));
 }

@@ -9,12 +9,13 @@ import {
   EntryId,
   EpochRanges,
   SnapshotBase,
+  TransferProgress,
 } from '../../src/gen/keychaindb/v1/log.js';
 import { encodeBlock, payloadChecksum } from '../../src/log/block.js';
 import { DataFolder } from '../../src/log/data-folder.js';
 import { blockKey, metaKey, sessionKey } from '../../src/log/keys.js';
 import { openLog } from '../../src/log/open-log.js';
-import { seal, unseal } from '../../src/log/record.js';
+import { putSealed, seal, unseal } from '../../src/log/record.js';
 import { readError } from '../../src/log/rocks-status.js';
 import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 import { SeededRandom } from '../../tools/lab/base/seeded-random.js';
@@ -108,6 +109,12 @@ t.test('a part of a snapshot is no store', async (t) => {
     sync: true,
   });
   t.match(await open(engine), { fault: 'incomplete' });
+  const progress = TransferProgress.encode({ index: 1, through: noBytes, bytes: 1e9 }).finish();
+  await engine.write([putSealed(metaKey('transferred'), progress)], { sync: true });
+  engine.space = () => ({ freeBytes: 9e9, totalBytes: 1e10 });
+  t.equal((await open(engine)).fault, undefined, 'unless the transfer can resume');
+  engine.space = () => ({ freeBytes: 2e9, totalBytes: 1e10 });
+  t.match(await open(engine), { fault: 'incomplete' }, 'but not on a disk that is nearly full');
 });
 
 t.test(

@@ -3,13 +3,18 @@ import { noBytes } from '../../src/base/bytes.js';
 import { Pace } from '../../src/base/pace.js';
 import { chunkOf, recordBase } from '../../src/chain/store/base.js';
 import { Installer } from '../../src/chain/store/install.js';
+import { readProgress } from '../../src/chain/store/kept-part.js';
 import { pagesOfState, StoredState } from '../../src/chain/store/stored-state.js';
 import { encodeVersion, objectIn, putObject } from '../../src/chain/store/version-record.js';
 import { VersionStore } from '../../src/chain/store/version-store.js';
 import type { Forwarder } from '../../src/chain/streams/forwarder.js';
 import { SnapshotFeed } from '../../src/chain/streams/snapshot-feed.js';
 import { FollowDown } from '../../src/gen/keychaindb/v1/chain.js';
-import { SnapshotBase, type SnapshotChunk } from '../../src/gen/keychaindb/v1/log.js';
+import {
+  SnapshotBase,
+  type SnapshotChunk,
+  type TransferProgress,
+} from '../../src/gen/keychaindb/v1/log.js';
 import { del, put } from '../../src/log/engine.js';
 import { BlocksDropped } from '../../src/log/event-log.js';
 import { rangeDeletionKey, versionKey } from '../../src/log/keys.js';
@@ -18,7 +23,7 @@ import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 
 const clock = { monotonic: () => 0, wall: () => 0, after: () => () => {}, soon: queueMicrotask };
 const at = { generation: 1, index: 8 };
-const epochRanges = [{ generation: 1, first: 1, last: at.index }];
+const epochRanges = [{ generation: 1, first: 1, last: 9 }];
 
 async function emptyStore() {
   const { log } = await openLog({ engine: new MemoryEngine(), fatal: (error) => t.error(error) });
@@ -33,10 +38,10 @@ function written(name: string, index: number) {
 }
 
 /** It has not swept the versions before its base yet, and has one after it. */
-async function sender() {
+async function sender(index = at.index) {
   const store = await emptyStore();
   const [c, d] = [Buffer.from('c'), Buffer.from('d')];
-  const base = { ...SnapshotBase.decode(noBytes), at, revision: at.index };
+  const base = { ...SnapshotBase.decode(noBytes), at: { ...at, index }, revision: index };
   const records = [
     ...[...'zbcdba'].map((name, i) => written(name, i + 1)),
     put(versionKey(7, c, true), encodeVersion(c, 7, {})),
@@ -50,32 +55,49 @@ async function sender() {
   return store;
 }
 
-async function snapshotOf(store: Store, level: number, afterChunk = () => {}) {
-  const sent = { base: SnapshotBase.decode(noBytes), chunks: [] as SnapshotChunk[] };
+async function snapshotOf(
+  store: Store,
+  level: number,
+  afterChunk = () => {},
+  kept?: TransferProgress,
+) {
+  const sent = {
+    base: SnapshotBase.decode(noBytes),
+    chunks: [] as SnapshotChunk[],
+    resumes: false,
+  };
   const forwarder = {
-    say: ({ snapshot }: FollowDown) => Object.assign(sent.base, snapshot),
+    say: ({ snapshot, resumes = false }: FollowDown) =>
+      Object.assign(sent, { base: snapshot, resumes }),
     chunk: (chunk: SnapshotChunk) => sent.chunks.push(chunk) && afterChunk(),
     ackedThrough: () => {},
     follow: () => {},
   } as unknown as Forwarder;
   const source = { ...store, clock, chunkBytes: 1, epochRanges, level };
-  await new SnapshotFeed(forwarder, source, new Pace(clock, 1)).run(FollowDown.decode(noBytes));
+  await new SnapshotFeed(forwarder, source, new Pace(clock, 1)).run(
+    FollowDown.decode(noBytes),
+    kept,
+  );
   return sent;
 }
 
-async function installed(base: SnapshotBase, chunks: readonly SnapshotChunk[]) {
-  const store = await emptyStore();
+/** Without the last chunk, the transfer breaks off. With a store, it resumes. */
+async function installed(base: SnapshotBase, chunks: readonly SnapshotChunk[], partial?: Store) {
+  const store = partial ?? (await emptyStore());
+  const kept = await readProgress(store.log);
+  const isWhole = chunks.at(-1)?.last === true;
+  let inputs = chunks.length + Number(isWhole);
   await new Promise<void>((resolve, reject) => {
     const installer = new Installer({
       ...store,
       forget: () => {},
       now: () => 0,
-      give: ({ type }) => type === 'SnapshotInstalled' && resolve(),
+      give: () => --inputs === 0 && resolve(),
       failed: (why) => reject(new Error(why)),
     });
-    installer.begin(1, base);
+    installer.begin(1, base, kept);
     for (const chunk of chunks) installer.store(1, chunk);
-    installer.complete(1);
+    if (isWhole) installer.complete(1);
   });
   return store;
 }
@@ -147,4 +169,49 @@ t.test('keys are counted in slices, and each key is looked up once', async (t) =
   index.scan = (...args) => ++calls.scans && scan.apply(index, args);
   t.equal((await snapshotOf(store, 2)).base.objects, 3);
   t.same(calls, { finds: 5, scans: 4 });
+});
+
+/** A store that got so many records of the state at an entry. */
+async function brokenOff(index: number, records: number) {
+  const { base, chunks } = await snapshotOf(await sender(index), 2);
+  const end = chunks.filter((chunk) => chunk.records.length > 0)[records - 1]?.sequence ?? 0;
+  return installed(base, chunks.slice(0, end + 1));
+}
+
+async function restFor({ log }: Store, index: number) {
+  return snapshotOf(await sender(index), 2, undefined, await readProgress(log));
+}
+
+t.test('a transfer resumes at a later state, and sends no kept value again', async (t) => {
+  // The state at 6 has z1, c3, d4, b5 and a6. Then c and d are deleted, and z is overwritten.
+  const cases = [
+    { kept: 2, index: 6, references: 2, values: ['a6', 'b5', 'c3', 'd4', 'z1'] },
+    { kept: 3, index: 8, references: 1, values: ['a6', 'b5', 'z1'] },
+    { kept: 3, index: 9, references: 0, values: ['a6', 'b5', 'z9'] },
+    { kept: 5, index: 8, references: 3, values: ['a6', 'b5', 'z1'] },
+  ];
+  for (const { kept, index, references, values } of cases) {
+    const store = await brokenOff(6, kept);
+    const { base, chunks, resumes } = await restFor(store, index);
+    t.ok(resumes);
+    t.equal(chunks.filter(({ records }) => records[0]?.value.length === 4).length, references);
+    t.same(await valuesOf(await installed(base, chunks, store)), values);
+    await store.versions.open(index);
+    t.same(await valuesOf(store), values, 'also after a restart');
+    t.equal(await readProgress(store.log), undefined);
+  }
+});
+
+t.test('a transfer does not resume at an earlier state', async (t) => {
+  t.same(await restFor(await brokenOff(8, 2), 6), await snapshotOf(await sender(6), 2));
+});
+
+t.test('a kept record that is lost or differs ends the transfer', async (t) => {
+  const { key } = written('b', 5);
+  for (const fault of [del(key), put(key, written('b', 2).value)]) {
+    const store = await brokenOff(8, 3);
+    store.log.record([fault], { sync: true });
+    const { base, chunks } = await restFor(store, 8);
+    await t.rejects(installed(base, chunks, store), /record a\/5\/b is missing or differs/);
+  }
 });

@@ -13,6 +13,7 @@ import {
   RangeRequest,
 } from '../../src/gen/keychaindb/v1/kv.js';
 import { readIdentity } from '../../src/log/data-folder.js';
+import { metaKey } from '../../src/log/keys.js';
 import { SeededRandom } from '../../tools/lab/base/seeded-random.js';
 import { SimCluster } from '../../tools/lab/sim/cluster.js';
 import type { Place } from '../../tools/lab/sim/machine.js';
@@ -309,23 +310,32 @@ t.test('a snapshot that breaks off', async (t) => {
   };
 
   for (const power of [true, false]) {
-    await t.test(
-      `leaves a store that the next start empties${power ? ', without power' : ''}`,
-      async (t) => {
-        const { chain, lost } = await broken(5, 'ChunksStored', ({ cluster }, place) => {
-          cluster.crash(place, power);
+    await t.test(`goes on after a ${power ? 'power cut' : 'kill'}`, async (t) => {
+      const { chain, lost } = await broken(5, 'ChunksStored', ({ cluster }, place) => {
+        cluster.crash(place, power);
+      });
+      await chain.until(() => chain.cluster.isDown(lost));
+      const before = await identity(lost);
+      t.ok(await mark(lost), 'the store says that it is incomplete');
+      const hasPart = (await lost.disk?.copy().get(metaKey('transferred'))) !== undefined;
+      t.ok(hasPart || power, 'a kill loses no stored chunk');
+      for (let i = 0; i < 7; i += 2) await chain.del(`key-${i}`);
+      for (let i = 0; i < 30; i += 1) await chain.put('other', `${i}`);
+      chain.cluster.start(lost);
+      const resumed: boolean[] = [];
+      await chain.event(lost, 'ViewSeen', () => {
+        t.equal(lost.node?.state.incomplete, hasPart);
+        lost.node?.events$.subscribe((event) => {
+          if (event.type === 'SnapshotBegun')
+            resumed.push(event.transferred?.index === event.at.index);
         });
-        await chain.until(() => chain.cluster.isDown(lost));
-        const before = await identity(lost);
-        t.ok(await mark(lost), 'it says so');
-        chain.cluster.start(lost);
-        await chain.event(lost, 'SnapshotInstalled');
-        t.notSame(await identity(lost), before, 'it is no copy of anything');
-        await chain.serve(2);
-        await t.resolves(chain.compare());
-        t.equal(await mark(lost), undefined, 'it is whole');
-      },
-    );
+      });
+      await chain.serve(2);
+      t.same(resumed, [hasPart]);
+      t.equal((await identity(lost)) === before, hasPart, 'only a store without a part is emptied');
+      await t.resolves(chain.compare());
+      t.equal(await mark(lost), undefined, 'it is whole');
+    });
   }
 
   await t.test(

@@ -75,7 +75,8 @@ const rules: Rules<Turn, ChainInput> = {
   DownLinkClosed: (turn, { link }) => downstream.onDownLinkClosed(turn, link),
   LogSynced: upstream.onLogSynced,
   BaseWritten: (turn, { base }) => onBaseWritten(turn, base),
-  ChunksStored: (turn, { dial, chunks }) => onChunksStored(turn, dial, chunks),
+  ChunksStored: (turn, { dial, chunks, transferred }) =>
+    onChunksStored(turn, dial, chunks, transferred),
   SnapshotInstalled: (turn, { dial, ledger }) => onInstalled(turn, dial, ledger),
   RangeRead: compare.onRangeRead,
   RangeHashed: (turn, { asked, hash }) => compare.onRangeHashed(turn, asked, hash),

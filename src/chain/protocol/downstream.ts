@@ -39,6 +39,7 @@ export function onSuccessorSaid(turn: Turn, link: number, message: FollowUp, now
         from: header.from,
         ends: message.message.value.ends,
         isSpare: message.message.value.spare === true,
+        transferred: message.message.value.transferred,
         at: now,
       });
       reconcileFollowers(turn);
@@ -154,6 +155,7 @@ export function feed(turn: Turn, hello: ParkedHello): void {
           link,
           dial,
           first: isSuspect(state) ? { ...first, damaged: true } : first,
+          transferred: hello.transferred,
         }
       : { type: 'feed', link, dial, common: after, first: { ...first, common: after } },
   );

@@ -1,6 +1,6 @@
 import type { Kinds } from '../../flow/subscribers.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
-import type { EntryId, SnapshotBase } from '../../gen/keychaindb/v1/log.js';
+import type { EntryId, SnapshotBase, TransferProgress } from '../../gen/keychaindb/v1/log.js';
 import type { LogBlock } from '../../log/event-log.js';
 import type { Ledger, StagedEntry } from '../ledger/ledger.js';
 import type { LogMark } from '../ledger/log-range.js';
@@ -30,10 +30,10 @@ export type NodeEvent = Kinds<{
   /** The log begins after `through`. */
   LogDropped: { through: LogMark };
   /** R17: everything in this store is deleted, and a record says so. The store counts for nothing until the snapshot is whole. */
-  SnapshotBegun: { base: SnapshotBase; at: EntryId };
+  SnapshotBegun: { base: SnapshotBase; at: EntryId; transferred?: TransferProgress | undefined };
   ChunkTaken: { isLast: boolean };
   /** This many chunks of the snapshot are in the store. */
-  ChunksStored: { chunks: number };
+  ChunksStored: { chunks: number; transferred?: TransferProgress | undefined };
   /** The whole snapshot is on the disk. `ledger`: the one that a start would load from it. */
   SnapshotInstalled: { ledger: Ledger };
   /** The view is synced to the disk before the core decides on it (R1). */

@@ -52,11 +52,12 @@ const rules: Rules<NodeState, Exclude<ChainEvent, { readonly type: 'Committed' }
     assert(through.id.index <= base.id.index, 'a base stands for what goes', { through, base });
     state.kept = { start: through, base };
   },
-  SnapshotBegun: (state, { at, base }) => {
+  SnapshotBegun: (state, { at, base, transferred }) => {
     const { active, self } = state;
     const isCounted = active === undefined || countsIn(active, self);
     assert(!isCounted, 'a snapshot is for a member that counts for nothing', { at });
     state.incomplete = true;
+    state.transferred = transferred;
     // The store is emptied: no ticket is confirmed any more.
     state.replica.confirmed = 0;
     state.replica.queries = [];
@@ -71,7 +72,8 @@ const rules: Rules<NodeState, Exclude<ChainEvent, { readonly type: 'Committed' }
     install.taken += 1;
     install.chunks = isLast ? install.taken : Math.max(install.chunks, install.taken + 1);
   },
-  ChunksStored: (state, { chunks }) => {
+  ChunksStored: (state, { chunks, transferred }) => {
+    state.transferred = transferred;
     const { install } = upOf(state);
     if (install !== undefined) install.stored = chunks;
   },
@@ -80,6 +82,7 @@ const rules: Rules<NodeState, Exclude<ChainEvent, { readonly type: 'Committed' }
     state.ledger = ledger;
     state.kept = keptFrom({ id, bytes, revision });
     state.incomplete = false;
+    state.transferred = undefined;
     upOf(state).install = undefined;
     upOf(state).reconciled = true;
   },

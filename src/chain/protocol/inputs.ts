@@ -2,7 +2,7 @@ import type { Kinds, OfKind } from '../../flow/subscribers.js';
 import type { FollowDown, FollowUp, PeerMessage, TokenUse } from '../../gen/keychaindb/v1/chain.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { LeaseStatus, LogPosition } from '../../gen/keychaindb/v1/kv.js';
-import type { EntryId, SnapshotChunk } from '../../gen/keychaindb/v1/log.js';
+import type { EntryId, SnapshotChunk, TransferProgress } from '../../gen/keychaindb/v1/log.js';
 import type { LogBlock } from '../../log/event-log.js';
 import type { ToldOutcome } from '../ledger/fold.js';
 import type { Ledger } from '../ledger/ledger.js';
@@ -55,7 +55,7 @@ export type ChainInput = { readonly now: number } & Kinds<{
   /** A base of this node is on the disk. */
   BaseWritten: { base: LogMark };
   /** This many chunks of a snapshot are in the store. */
-  ChunksStored: { dial: number; chunks: number };
+  ChunksStored: { dial: number; chunks: number; transferred?: TransferProgress | undefined };
   /** The whole snapshot is on the disk. `ledger`: the one that a start would load from it. */
   SnapshotInstalled: { dial: number; ledger: Ledger };
   /** The own part of the state for a round; undefined: the read failed (R18). */
@@ -90,7 +90,12 @@ export type ChainEffect = Kinds<{
   /** Answer a hello, then stream the log after `common` on that link. */
   feed: { link: number; dial: number; common: EntryId; first: FollowDown };
   /** Answer a hello with the newest base and, once the follower has stored that base, stream the log after it. */
-  feedSnapshot: { link: number; dial: number; first: FollowDown };
+  feedSnapshot: {
+    link: number;
+    dial: number;
+    first: FollowDown;
+    transferred?: TransferProgress | undefined;
+  };
   /** The follower has stored this many chunks: there is room for more. */
   snapshotAcked: { link: number; chunks: number };
   /** Put a chunk of a snapshot into the store, after the chunks before it. */

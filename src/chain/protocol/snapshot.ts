@@ -1,5 +1,6 @@
 import { assert } from '../../base/assert.js';
-import type { SnapshotBase, SnapshotChunk } from '../../gen/keychaindb/v1/log.js';
+import type { FollowDown } from '../../gen/keychaindb/v1/chain.js';
+import type { SnapshotBase, SnapshotChunk, TransferProgress } from '../../gen/keychaindb/v1/log.js';
 import { sameEntry } from '../../log/event-log.js';
 import { holds } from '../ledger/epoch-ranges.js';
 import type { Ledger } from '../ledger/ledger.js';
@@ -17,13 +18,21 @@ import { countsIn, servesIn } from './views.js';
  */
 
 /** The predecessor sends a snapshot. Only a store without data takes it. */
-export function beginInstall(turn: Turn, base: SnapshotBase, isSourceDamaged = false): void {
+export function beginInstall(
+  turn: Turn,
+  base: SnapshotBase,
+  { damaged: isSourceDamaged, resumes }: FollowDown,
+): void {
   const { state } = turn;
   const { active, up, ledger } = state;
   assert(active !== undefined && up !== undefined, 'a snapshot comes on a link of this epoch');
   const { at } = base;
   if (at === undefined || at.index === 0) {
     closeUp(turn, 'a snapshot of nothing');
+    return;
+  }
+  if (resumes && state.transferred === undefined) {
+    closeUp(turn, 'a snapshot that resumes nothing');
     return;
   }
   assert(
@@ -49,10 +58,11 @@ export function beginInstall(turn: Turn, base: SnapshotBase, isSourceDamaged = f
   abstain(turn);
   if (state.replica.isCurrent) fallBehind(turn);
   dropSpares(turn, () => true, 'this node takes a snapshot');
-  turn.emit({ type: 'SnapshotBegun', base, at });
+  const kept = resumes ? state.transferred : undefined;
+  turn.emit({ type: 'SnapshotBegun', base, at, transferred: kept && { ...kept, index: at.index } });
 }
 
-/** Takes chunks in order. A missing chunk closes the link, and the next link begins the snapshot again. */
+/** Takes chunks in order. A missing chunk closes the link, and the next link resumes the transfer. */
 export function takeChunks(turn: Turn, chunks: readonly SnapshotChunk[]): void {
   const { state } = turn;
   for (const chunk of chunks) {
@@ -75,10 +85,15 @@ export function takeChunks(turn: Turn, chunks: readonly SnapshotChunk[]): void {
 }
 
 /** This many chunks are in the store: the predecessor may send more. */
-export function onChunksStored(turn: Turn, dial: number, chunks: number): void {
+export function onChunksStored(
+  turn: Turn,
+  dial: number,
+  chunks: number,
+  transferred: TransferProgress | undefined,
+): void {
   const { up } = turn.state;
   if (up?.dial !== dial || up.install === undefined) return;
-  turn.emit({ type: 'ChunksStored', chunks });
+  turn.emit({ type: 'ChunksStored', chunks, transferred });
   turn.effect({ type: 'acknowledge', dial });
 }
 

@@ -41,6 +41,11 @@ export function roomOf({ disk, dataBytes }: SpaceReading): number | undefined {
   return Math.max(0, Math.floor(disk.freeBytes - needed));
 }
 
+/** R17: the part of a snapshot is not kept if its space could be the reason why the node is not admitted again. */
+export function mayKeepPart(reading: SpaceReading): boolean {
+  return (roomOf(reading) ?? Infinity) > (reading.disk?.freeBytes ?? 0) / 2;
+}
+
 function flushRoomOf({ totalBytes }: { readonly totalBytes: number }): number {
   return Math.min(flushBytes, totalBytes / 5);
 }

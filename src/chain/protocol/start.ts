@@ -1,6 +1,7 @@
 import { promiseMs } from '../../base/timing.js';
 import { type OperationLimits, operationLimitsDefault } from '../../data/limits.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
+import type { TransferProgress } from '../../gen/keychaindb/v1/log.js';
 import type { StoredFindings } from '../../gen/keychaindb/v1/store.js';
 import { emptyLedger } from '../ledger/fold.js';
 import type { Ledger } from '../ledger/ledger.js';
@@ -17,6 +18,8 @@ import { everyoneIn, nameKey } from './views.js';
 export interface Remembered {
   readonly ledger?: Ledger;
   readonly kept?: Kept;
+  /** The store holds only this part of a snapshot. */
+  readonly transferred?: TransferProgress;
   readonly seen?: View | undefined;
   readonly readLeaseMaxMs?: number;
   readonly servedEpoch?: number;
@@ -56,7 +59,8 @@ export function startState(
     bounds,
     limits,
     kept: remembered.kept ?? everythingKept,
-    incomplete: false,
+    incomplete: remembered.transferred !== undefined,
+    transferred: remembered.transferred,
     seen,
     active: undefined,
     removed: false,

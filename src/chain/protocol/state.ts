@@ -1,7 +1,7 @@
 import type { Timing } from '../../base/timing.js';
 import type { OperationLimits } from '../../data/limits.js';
 import type { Member, NoSpaceCause, View } from '../../gen/keychaindb/v1/coordinator.js';
-import type { EntryId } from '../../gen/keychaindb/v1/log.js';
+import type { EntryId, TransferProgress } from '../../gen/keychaindb/v1/log.js';
 import type { Lease, Ledger } from '../ledger/ledger.js';
 import type { Kept, LogBounds } from '../ledger/log-range.js';
 import type { Comparison } from './comparison.js';
@@ -151,6 +151,7 @@ export interface ParkedHello {
   readonly from: Name;
   readonly ends: readonly EntryId[];
   readonly isSpare: boolean;
+  readonly transferred?: TransferProgress | undefined;
   /** When it came. */
   readonly at: number;
 }
@@ -271,6 +272,8 @@ export interface NodeState {
   kept: Kept;
   /** This store holds a part of a snapshot: nothing in it counts (R10, R17). */
   incomplete: boolean;
+  /** The part that the next snapshot can use. */
+  transferred: TransferProgress | undefined;
 
   /** Newest view that a coordinator or a peer has shown; persisted before it gets here; never goes back (R1). */
   seen: View | undefined;

@@ -36,7 +36,7 @@ import {
 /** Opens the link to the predecessor of the active epoch, if there is a predecessor and no link is open. */
 export function dialPredecessor(turn: Turn): void {
   const { state } = turn;
-  const { active, ledger } = state;
+  const { active, ledger, transferred } = state;
   if (active === undefined || state.removed || state.up !== undefined) return;
   const isSpare = isSpareIn(active, state.self);
   const predecessor = isSpare
@@ -50,7 +50,7 @@ export function dialPredecessor(turn: Turn): void {
   // A spare gives up what it has staged: its source may yet cut the same entries.
   const ends = isSpare ? [] : ledger.staged.map((b) => b.end).reverse();
   const { watermark } = ledger;
-  const value = { ends: [...ends, watermark], watermark, spare: isSpare || undefined };
+  const value = { ends: [...ends, watermark], watermark, spare: isSpare || undefined, transferred };
   const header = headerTo(state, predecessor);
   const hello: FollowUp = { header, dial, message: { $case: 'hello', value } };
   turn.effect({ type: 'dialPredecessor', address: predecessor.address, dial, hello });
@@ -86,8 +86,7 @@ export function onPredecessorSaid(turn: Turn, input: Input<'PredecessorSaid'>): 
   const before = syncedThrough(state).index;
   if (!up.reconciled) {
     const { snapshot } = message;
-    if (snapshot !== undefined && up.install === undefined)
-      beginInstall(turn, snapshot, message.damaged);
+    if (snapshot !== undefined && up.install === undefined) beginInstall(turn, snapshot, message);
     if (up.install !== undefined) {
       takeChunks(turn, chunks);
       return;

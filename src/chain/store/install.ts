@@ -1,14 +1,18 @@
+import { unpooled } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import {
   EntryId,
   type SnapshotBase,
   type SnapshotChunk,
   type SnapshotRecord,
+  type TransferProgress,
 } from '../../gen/keychaindb/v1/log.js';
 import { del, type Put, put } from '../../log/engine.js';
 import { type EventLog, origin } from '../../log/event-log.js';
 import {
+  afterKey,
   baseKey,
+  endOfPrefix,
   indexPrefix,
   parseVersionKey,
   rangeOfPrefix,
@@ -26,6 +30,7 @@ import {
   recordBase,
   revisionOfBase,
 } from './base.js';
+import { isKept, KeptPart, recordProgress } from './kept-part.js';
 import {
   epochRangesKey,
   recordEpochRanges,
@@ -38,12 +43,8 @@ import { BaseTally } from './state-hash.js';
 import { objectIn, putObject } from './version-record.js';
 import type { VersionStore } from './version-store.js';
 
-/** The records of a state: versions, the saved index, the base, and those of the ledger. */
-const stateRanges = [
-  rangeOfPrefix(versionPrefix),
-  rangeOfPrefix(indexPrefix, baseKey),
-  rangeOfPrefix(usersKey, sessionPrefix),
-];
+/** The records of a state besides its versions: the saved index, the base, and those of the ledger. */
+const otherRanges = [rangeOfPrefix(indexPrefix, baseKey), rangeOfPrefix(usersKey, sessionPrefix)];
 
 interface Install {
   readonly dial: number;
@@ -51,6 +52,8 @@ interface Install {
   readonly tally: BaseTally;
   /** All records but the objects: they become the base of this store. */
   readonly records: SnapshotRecord[];
+  readonly kept: KeptPart | undefined;
+  transferred: TransferProgress | undefined;
 }
 
 interface InstallerParts {
@@ -66,7 +69,8 @@ interface InstallerParts {
 
 /**
  * Replaces the content of this store by a snapshot (R17). First a synced record marks the store as incomplete. Then the store is
- * emptied, and the chunks are stored. The batch that makes the store whole deletes the mark.
+ * emptied, except for the part from which the transfer resumes, and the chunks are stored. The batch that makes the store whole
+ * deletes the mark.
  */
 export class Installer {
   readonly #parts: InstallerParts;
@@ -79,16 +83,19 @@ export class Installer {
   }
 
   /** From now on nothing in this store counts. An earlier install stops. */
-  begin(dial: number, base: SnapshotBase): void {
+  begin(dial: number, base: SnapshotBase, transferred?: TransferProgress): void {
     const { log, versions, forget } = this.#parts;
-    this.#present = { dial, base, tally: new BaseTally(), records: [] };
+    const kept = transferred && new KeptPart(log, transferred, () => this.#isNow(dial));
+    this.#present = { dial, base, tally: new BaseTally(), records: [], kept, transferred };
     // Set the mark and clear the log in one batch, so that a crash cannot leave one without the other.
     const mark = put(incompleteKey, EntryId.encode(entryOf(base)).finish());
     const old = [watermarkKey, epochRangesKey, baseKey, savedIndexKey];
-    log.record([mark, ...old.map(del)], { sync: true });
+    log.record([mark, recordProgress(transferred), ...old.map(del)], { sync: true });
     log.reset(origin);
     forget();
     versions.clear();
+    const gte = transferred === undefined ? versionPrefix : afterKey(transferred.through);
+    const stateRanges = [{ gte, lt: endOfPrefix(versionPrefix) }, ...otherRanges];
     for (const range of stateRanges) {
       this.#then(dial, () => deleteRecords(log, range, () => this.#isNow(dial)));
     }
@@ -96,16 +103,32 @@ export class Installer {
 
   /** A chunk does not wait for the write of the one before, so many share a batch. The window of the link bounds them. */
   store(dial: number, chunk: SnapshotChunk): void {
-    const { log, give, now } = this.#parts;
+    const { log, versions, give, now } = this.#parts;
     const chunks = chunk.sequence + 1;
-    this.#next(dial, (install) => {
-      const wrong = faultOf(chunk, entryOf(install.base), chunk.sequence);
+    this.#next(dial, async (install) => {
+      const { kept, base } = install;
+      const wrong = faultOf(chunk, entryOf(base), chunk.sequence);
       if (wrong !== undefined) throw new KeychainError('CORRUPT', wrong);
-      const ops = chunk.records.map((record) => this.#take(install, record));
-      log.record(ops, { sync: false });
+      const references = chunk.records.filter((record) => isKept(record, kept?.progress));
+      const found = (await kept?.resolve(references)) ?? [];
+      if (!this.#isNow(dial)) return;
+      for (const record of found) this.#take(install, record);
+      const added = chunk.records.slice(references.length);
+      const ops = added.map((record) => this.#take(install, record));
+      const last = added.findLast(isVersion);
+      if (last !== undefined) {
+        const { bytes } = versions.index;
+        install.transferred = { index: entryOf(base).index, through: unpooled(last.key), bytes };
+      }
+      const { transferred } = install;
+      log.record([...ops, recordProgress(transferred)], { sync: false });
       void log
         .settled()
-        .then(() => this.#isNow(dial) && give({ type: 'ChunksStored', dial, chunks, now: now() }));
+        .then(
+          () =>
+            this.#isNow(dial) &&
+            give({ type: 'ChunksStored', dial, chunks, transferred, now: now() }),
+        );
     });
   }
 
@@ -125,6 +148,7 @@ export class Installer {
   /** The last step: the store is whole, and its log goes on after the snapshot. */
   complete(dial: number): void {
     const { log, versions, give, now } = this.#parts;
+    this.#next(dial, ({ kept }) => kept?.finish());
     this.#then(dial, ({ base, tally, records }) => {
       const [at, revision] = [entryOf(base), revisionOfBase(base)];
       const [keys, hash] = [versions.index.live.keys, tally.hashAt(at)];
@@ -133,7 +157,11 @@ export class Installer {
         throw new KeychainError('CORRUPT', what);
       }
       const ops = recordBase({ base, records }, undefined, chunkBytesMax);
-      const marks = [recordWatermark(at, revision, revision), recordEpochRanges(base)];
+      const marks = [
+        recordWatermark(at, revision, revision),
+        recordEpochRanges(base),
+        recordProgress(undefined),
+      ];
       log.record([...ops, ...marks, versions.recordTally(at.index), del(incompleteKey)], {
         sync: true,
       });

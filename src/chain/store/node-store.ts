@@ -43,6 +43,7 @@ import type { Ledger } from '../ledger/ledger.js';
 import { everythingKept, type Kept } from '../ledger/log-range.js';
 import type { Remembered } from '../protocol/start.js';
 import { entryOf, incompleteKey, readBase, revisionOfBase } from './base.js';
+import { readProgress } from './kept-part.js';
 
 /** The watermark of the store; written in one batch with the records of that state. */
 export const watermarkKey = metaKey('watermark');
@@ -61,15 +62,19 @@ const spansKey = metaKey('spans');
 export async function remember(log: EventLog): Promise<Remembered> {
   const readLeaseMaxMs = await rememberNumber(log, readLeaseMaxKey);
   const servedEpoch = await rememberNumber(log, servedKey);
+  const findings = await rememberFindings(log);
+  const ofNode = { seen: await rememberSeen(log), readLeaseMaxMs, servedEpoch, findings };
   if ((await log.get(incompleteKey)) !== undefined) {
-    throw new KeychainError('CORRUPT', 'it holds a part of a snapshot');
+    const transferred = await readProgress(log);
+    if (transferred === undefined)
+      throw new KeychainError('CORRUPT', 'it holds a part of a snapshot');
+    return { ...ofNode, transferred };
   }
   const ledger = await rememberLedger(log);
   const kept = await rememberKept(log, ledger);
   // The base was made after history had begun later, and perhaps before the store had the entry that says so.
   ledger.historyFrom = Math.max(ledger.historyFrom, kept.base.revision);
-  const findings = await rememberFindings(log);
-  return { ledger, kept, seen: await rememberSeen(log), readLeaseMaxMs, servedEpoch, findings };
+  return { ...ofNode, ledger, kept };
 }
 
 /** The data does not depend on this record, so its damage is a finding, and no reason to give the store up. */

@@ -2,6 +2,7 @@ import type { DataFolder } from '../../log/data-folder.js';
 import { type EventLog, leaveDamage } from '../../log/event-log.js';
 import { type Damage, damageOf, openLog } from '../../log/open-log.js';
 import { missingRecord, putSealed, unseal } from '../../log/record.js';
+import { mayKeepPart } from '../protocol/space.js';
 import { incompleteKey } from './base.js';
 import { convert, deleteOldLayout } from './legacy.js';
 import { readLeaseMaxKey, remember, seenKey } from './node-store.js';
@@ -33,6 +34,7 @@ export async function openStore(options: OpenStoreOptions): Promise<EventLog | S
   const { log, damage: ofLog } = await openLog({ engine, fatal });
   // A state transfer or the emptying of this store was interrupted: nothing in it counts (R17).
   if ((await engine.get(incompleteKey).catch(leaveDamage)) !== undefined) {
+    if (ofLog === undefined && (await canResume(log))) return log;
     await log.release();
     return { fault: 'incomplete', why: `the store in ${dir} holds a part of a snapshot only` };
   }
@@ -44,6 +46,13 @@ export async function openStore(options: OpenStoreOptions): Promise<EventLog | S
   if (!folder.hasVersions) await folder.switchToVersions();
   await deleteOldLayout(log);
   return log;
+}
+
+async function canResume(log: EventLog): Promise<boolean> {
+  const { transferred } = (await remember(log).catch(leaveDamage)) ?? {};
+  return (
+    transferred !== undefined && mayKeepPart({ disk: log.space(), dataBytes: transferred.bytes })
+  );
 }
 
 export function faultOfDamage({ engine, dir }: DataFolder, { kind, message }: Damage): StoreFault {

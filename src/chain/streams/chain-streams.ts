@@ -4,7 +4,7 @@ import { Pace } from '../../base/pace.js';
 import { RareNotice } from '../../base/rare-notice.js';
 import type { OfKind, Subscribers } from '../../flow/subscribers.js';
 import type { FollowAck, FollowDown, FollowUp } from '../../gen/keychaindb/v1/chain.js';
-import type { EntryId, SnapshotChunk } from '../../gen/keychaindb/v1/log.js';
+import type { EntryId, SnapshotChunk, TransferProgress } from '../../gen/keychaindb/v1/log.js';
 import { decodeBlock } from '../../log/block.js';
 import {
   BlocksDropped,
@@ -80,7 +80,7 @@ export class Links {
     hangUpPredecessor: ({ dial, why }) => this.#hangUp(dial, why),
     acknowledge: () => this.#acknowledge(),
     feed: ({ link, first, common }) => this.#feed(link, first, common),
-    feedSnapshot: ({ link, first }) => this.#feed(link, first, undefined),
+    feedSnapshot: ({ link, first, transferred }) => this.#feed(link, first, undefined, transferred),
     snapshotAcked: ({ link, chunks }) => this.#feeds.get(link)?.forwarder.chunksAcked(chunks),
     keepWaiting: ({ link, message }) => this.#accepted.get(link)?.send(message),
     refreshFollower: ({ link }) => {
@@ -233,7 +233,12 @@ export class Links {
   }
 
   /** @param common undefined: the follower needs a snapshot first */
-  #feed(link: number, first: FollowDown, common: EntryId | undefined): void {
+  #feed(
+    link: number,
+    first: FollowDown,
+    common: EntryId | undefined,
+    transferred?: TransferProgress,
+  ): void {
     const { state, log, clock, versions, pace: options } = this.#parts;
     const channel = this.#accepted.get(link);
     if (channel === undefined) return;
@@ -266,7 +271,7 @@ export class Links {
       const { epochRanges } = state.ledger;
       const [level, chunkBytes] = [active?.records ?? 0, options.chunkBytes];
       const source = { log, clock, versions, epochRanges, level, chunkBytes };
-      new SnapshotFeed(forwarder, source, pace).run(first).catch(failed);
+      new SnapshotFeed(forwarder, source, pace).run(first, transferred).catch(failed);
     } else {
       // Commits wait for a follower that counts, and the second copy of the data is urgent: these are fed without rests.
       const isAwaited = counts || active === undefined || servingOf(active).length < 2;

@@ -2,12 +2,18 @@ import { type Clock, nextTurn } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
 import type { Pace } from '../../base/pace.js';
 import type { FollowDown } from '../../gen/keychaindb/v1/chain.js';
-import type { EpochRange, SnapshotBase, SnapshotRecord } from '../../gen/keychaindb/v1/log.js';
+import type {
+  EpochRange,
+  SnapshotBase,
+  SnapshotRecord,
+  TransferProgress,
+} from '../../gen/keychaindb/v1/log.js';
 import { type EventLog, refuseDropped } from '../../log/event-log.js';
 import { afterKey, parseVersionKey, versionsBetween } from '../../log/keys.js';
 import { unseal } from '../../log/record.js';
 import { cutAfter } from '../ledger/epoch-ranges.js';
 import { chunkOf, entryOf, inChunks, readWholeBase, revisionOfBase } from '../store/base.js';
+import { isKept, referenceTo } from '../store/kept-part.js';
 import { objectsAt } from '../store/legacy.js';
 import { BaseTally } from '../store/state-hash.js';
 import { replaced, type VersionStore } from '../store/version-store.js';
@@ -53,7 +59,7 @@ export class SnapshotFeed {
   }
 
   /** Resolves when the forwarder follows the log. Throws as a reader of the log, and KeychainError CORRUPT. */
-  async run(first: FollowDown): Promise<void> {
+  async run(first: FollowDown, transferred?: TransferProgress): Promise<void> {
     const { log, versions, chunkBytes, epochRanges, level } = this.#source;
     const forwarder = this.#forwarder;
     // After one message the follower takes pings as signs of life, however long the next one takes.
@@ -78,11 +84,15 @@ export class SnapshotFeed {
     if (forwarder.isStopped) return;
     const figures = { chunks, objects, sessions: tally.sessions, stateHash: tally.hashAt(at) };
     const snapshot = { ...base, ...figures, epochRanges: cutAfter(epochRanges, at.index) };
-    forwarder.say({ ...first, snapshot });
+    // Of the old records, a later state shows only such that an earlier state shows, too.
+    const kept =
+      hasVersions && (transferred?.index ?? Infinity) <= at.index ? transferred : undefined;
+    forwarder.say({ ...first, snapshot, resumes: kept && true });
     const keys = (hasVersions ? versionsAt : objectsAt)(this.#source, snapshot);
     let sequence = 0;
     for await (const records of this.#paced(keys, others)) {
-      await forwarder.chunk(chunkOf(at, sequence, records === others.at(-1), records));
+      const sent = records.map((record) => (isKept(record, kept) ? referenceTo(record) : record));
+      await forwarder.chunk(chunkOf(at, sequence, records === others.at(-1), sent));
       sequence += 1;
     }
     await forwarder.ackedThrough(at.index);

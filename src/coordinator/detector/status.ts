@@ -88,7 +88,7 @@ export function whyNotFed(
   if (lacksRoom(state, member, view)) return 'its disk is short of space';
   if (fed !== undefined) return `${fed.id} catches up first`;
   const isPart = state.heard.get(member.id)?.beat.incomplete === true;
-  return isPart ? 'its store holds a part of a snapshot: it gets a whole one' : '';
+  return isPart ? 'its store holds a part of a snapshot: it gets the rest' : '';
 }
 
 /** Why an operator may not give up the serving members and go on with this one alone; '' if that is allowed. */

@@ -50,6 +50,7 @@ export const mustMeet = [
   'log made shorter',
   'synced by a snapshot',
   'snapshot broken off',
+  'snapshot resumed',
   'started from a saved index',
   'states compared',
   'states compared amid writes',

@@ -227,6 +227,7 @@ export class Ghost {
         this.#coverage.count('log made shorter');
         return;
       case 'SnapshotBegun':
+        if (event.transferred !== undefined) this.#coverage.count('snapshot resumed');
         entries.length = 0;
         return;
       case 'SnapshotInstalled':

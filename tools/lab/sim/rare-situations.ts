@@ -57,6 +57,7 @@ const recipes: Partial<Record<Met, Recipe>> = {
   },
   'spare taken in': { kinds: ['operator keeps spares'] },
   'recover refused': { ...roles, kinds: ['operator recovers'], everyMs: 3_000 },
+  'snapshot resumed': { ...shortLog, keys: 6, kinds: ['snapshot breaks', 'folder lost'] },
   'snapshot broken off': { ...shortLog, keys: 6, kinds: ['snapshot breaks', 'folder lost'] },
   'states compared': compared,
   'states compared amid writes': { ...compared, ...contention },

@@ -21,7 +21,7 @@ import {
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
 import { View } from "./coordinator.js";
-import { EntryId, SnapshotBase, SnapshotChunk } from "./log.js";
+import { EntryId, SnapshotBase, SnapshotChunk, TransferProgress } from "./log.js";
 
 /** Between chain nodes. */
 
@@ -97,7 +97,11 @@ export interface FollowHello {
     | EntryId
     | undefined;
   /** The sender is a spare: it gets committed entries only, and the link outlasts epochs (R32). */
-  readonly spare?: boolean | undefined;
+  readonly spare?:
+    | boolean
+    | undefined;
+  /** What the sender has of a state transfer that broke off. */
+  readonly transferred?: TransferProgress | undefined;
 }
 
 /** Cumulative. */
@@ -134,7 +138,11 @@ export interface FollowDown {
     | SnapshotBase
     | undefined;
   /** With `snapshot`: there is evidence against the sender's store, so the transfer may never end (R18). */
-  readonly damaged?: boolean | undefined;
+  readonly damaged?:
+    | boolean
+    | undefined;
+  /** With `snapshot`: the version records through the hello's `transferred` have their checksum in place of their value. */
+  readonly resumes?: boolean | undefined;
 }
 
 export interface CatchUp {
@@ -669,6 +677,9 @@ export const FollowHello: MessageFns<FollowHello> = {
     if (message.spare !== undefined) {
       writer.bool(24, message.spare);
     }
+    if (message.transferred !== undefined) {
+      TransferProgress.encode(message.transferred, writer.fork(34)).join();
+    }
     return writer;
   },
 
@@ -681,7 +692,7 @@ export const FollowHello: MessageFns<FollowHello> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { ends: [], watermark: undefined, spare: undefined } as any;
+      const message = { ends: [], watermark: undefined, spare: undefined, transferred: undefined } as any;
       while (reader.pos < end) {
         let tag = reader.buf[reader.pos] as number;
         if (tag < 0x80) reader.pos += 1;
@@ -709,6 +720,14 @@ export const FollowHello: MessageFns<FollowHello> = {
             }
 
             message.spare = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.transferred = TransferProgress.decode(reader, reader.uint32());
             continue;
           }
         }
@@ -816,6 +835,9 @@ export const FollowDown: MessageFns<FollowDown> = {
     if (message.damaged !== undefined) {
       writer.bool(64, message.damaged);
     }
+    if (message.resumes !== undefined) {
+      writer.bool(72, message.resumes);
+    }
     return writer;
   },
 
@@ -837,6 +859,7 @@ export const FollowDown: MessageFns<FollowDown> = {
         items: [],
         snapshot: undefined,
         damaged: undefined,
+        resumes: undefined,
       } as any;
       while (reader.pos < end) {
         let tag = reader.buf[reader.pos] as number;
@@ -905,6 +928,14 @@ export const FollowDown: MessageFns<FollowDown> = {
             }
 
             message.damaged = reader.bool();
+            continue;
+          }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.resumes = reader.bool();
             continue;
           }
         }

@@ -374,6 +374,15 @@ export interface SnapshotBase {
   readonly clockOffsetMs?: number | undefined;
 }
 
+/** How far a state transfer has come. The next one need not bring these values again (R17). */
+export interface TransferProgress {
+  /** The store has the version records that the state at this entry shows, through this record key. */
+  readonly index: number;
+  readonly through: Uint8Array;
+  /** Of these records. */
+  readonly bytes: number;
+}
+
 /** One part of a base. */
 export interface SnapshotChunk {
   readonly at: EntryId | undefined;
@@ -3150,6 +3159,72 @@ export const SnapshotBase: MessageFns<SnapshotBase> = {
             }
 
             message.clockOffsetMs = reader.double();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+export const TransferProgress: MessageFns<TransferProgress> = {
+  encode(message: TransferProgress, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.index !== 0) {
+      writer.uint64(8, message.index);
+    }
+    if (message.through.length !== 0) {
+      writer.bytes(18, message.through);
+    }
+    if (message.bytes !== 0) {
+      writer.uint64(24, message.bytes);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): TransferProgress {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = { index: 0, through: noBytes, bytes: 0 } as any;
+      while (reader.pos < end) {
+        let tag = reader.buf[reader.pos] as number;
+        if (tag < 0x80) reader.pos += 1;
+        else tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.index = reader.uint64Number();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.through = reader.bytes();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.bytes = reader.uint64Number();
             continue;
           }
         }

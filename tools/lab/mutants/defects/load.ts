@@ -198,6 +198,20 @@ export const load: readonly Mutant[] = [
     '',
   ),
   one(
+    'load: a late keepalive ends its stream',
+    'keepalives',
+    'etcd/lease.ts',
+    'const timeoutsMax = 3',
+    'const timeoutsMax = 0',
+  ),
+  one(
+    'load: a keepalive gets the answer of an earlier renewal',
+    'keepalives',
+    'etcd/lease.ts',
+    'waiting.delete(request.ID);',
+    '',
+  ),
+  one(
     'load: keepalives rest with the backlog',
     'fair queue',
     'proxy/fair-queue.ts',

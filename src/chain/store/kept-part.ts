@@ -1,0 +1,86 @@
+import { equalBytes } from '../../base/bytes.js';
+import { KeychainError } from '../../base/errors.js';
+import { encoded } from '../../base/message-writer.js';
+import { type SnapshotRecord, TransferProgress } from '../../gen/keychaindb/v1/log.js';
+import { del, put, type WriteOp } from '../../log/engine.js';
+import type { EventLog } from '../../log/event-log.js';
+import { afterKey, metaKey, versionPrefix } from '../../log/keys.js';
+import { checksumFor, checksumIn, nameOf, unseal } from '../../log/record.js';
+import { deleteRecords, type Records } from './base.js';
+
+/*
+ * A state transfer that broke off leaves version records in the store (R17). The next snapshot may come from another member, and be of a
+ * later state. So it still lists each of its records in that range, but as a reference: the key and the checksum. The receiver
+ * compares them with its own records, and deletes those that are not listed.
+ */
+
+const progressKey = metaKey('transferred');
+
+export function recordProgress(progress: TransferProgress | undefined): WriteOp {
+  return progress ? put(progressKey, encoded(TransferProgress, progress)) : del(progressKey);
+}
+
+/** Throws CORRUPT. */
+export async function readProgress(store: Records): Promise<TransferProgress | undefined> {
+  const bytes = await store.get(progressKey);
+  return bytes && TransferProgress.decode(bytes);
+}
+
+/** Version records sort before all other records. */
+export function isKept({ key }: SnapshotRecord, kept: TransferProgress | undefined): boolean {
+  return kept !== undefined && Buffer.compare(key, kept.through) <= 0;
+}
+
+export function referenceTo({ key, value }: SnapshotRecord): SnapshotRecord {
+  return { key, value: checksumFor(key, value) };
+}
+
+/** Walks once over the kept records, in the order of their keys. */
+export class KeptPart {
+  readonly progress: TransferProgress;
+  readonly #log: EventLog;
+  readonly #goesOn: () => boolean;
+  #from: Uint8Array = versionPrefix;
+
+  /** @param goesOn false: a later transfer owns the store */
+  constructor(log: EventLog, progress: TransferProgress, goesOn: () => boolean) {
+    this.progress = progress;
+    this.#log = log;
+    this.#goesOn = goesOn;
+  }
+
+  /** The records of the next references. Deletes the records between them. Throws CORRUPT. */
+  async resolve(references: readonly SnapshotRecord[]): Promise<readonly SnapshotRecord[]> {
+    const last = references.at(-1);
+    if (last === undefined) return [];
+    const range = { gte: this.#from, lt: afterKey(last.key) };
+    const found: SnapshotRecord[] = [];
+    this.#from = range.lt;
+    for await (const page of this.#log.sealedPages(range)) {
+      if (!this.#goesOn()) return [];
+      const deletions: WriteOp[] = [];
+      for (const [key, sealed] of page) {
+        const next = references[found.length] ?? last;
+        if (!equalBytes(key, next.key)) deletions.push(del(key));
+        else if (equalBytes(checksumIn(sealed), next.value))
+          found.push({ key, value: unseal(key, sealed) });
+      }
+      if (deletions.length === 0) continue;
+      this.#log.record(deletions, { sync: false });
+      await this.#log.settled();
+    }
+    const missing = references[found.length];
+    if (missing === undefined) return found;
+    const what = `the state transfer can't resume: record ${nameOf(missing.key)} is missing or differs`;
+    throw new KeychainError('CORRUPT', what);
+  }
+
+  /** Deletes the records after the last reference. */
+  async finish(): Promise<void> {
+    await deleteRecords(
+      this.#log,
+      { gte: this.#from, lt: afterKey(this.progress.through) },
+      this.#goesOn,
+    );
+  }
+}
