@@ -11,6 +11,7 @@ import { Router } from './http/router.js';
 import { Http2Server } from './http2/server.js';
 import { type PortSecurity, plainRefusals, refusePlainStream, secured } from './secure-port.js';
 import { type Protocols, SharedPort } from './shared-port.js';
+import { lingerMs } from './socket/sockets.js';
 
 /** Milliseconds that the running calls of clients may take when a listener closes: more than the 5 s of a call without a deadline. */
 const clientsDrainMs = 6_000;
@@ -41,7 +42,7 @@ export async function listen(options: ListenOptions): Promise<Listener> {
     serveGrpc(new Guard({ ...guard.options, methods: [] }), router?.open),
   );
   const framed = new FramedServer(guard);
-  const withoutTls = new Http2Server(refusePlainStream);
+  const withoutTls = new Http2Server(refusePlainStream, 2 * lingerMs);
   const refusals = plainRefusals(withoutTls.take);
 
   const drop = (socket: Socket): void => void socket.destroy();

@@ -88,7 +88,7 @@ function tlsNeeded(): KeychainError {
   );
 }
 
-/** Answers a request of HTTP/2 that came without TLS. The rest of the request is not read. */
+/** Answers an HTTP/2 request that came without TLS. The rest of the request is not read. */
 export const refusePlainStream: OpenStream = (stream, head) => {
   const error = tlsNeeded();
   if (isGrpc(headerOf(head, 'content-type'))) {

@@ -25,7 +25,6 @@ import { SecureConnector } from '../../src/net/tls/secure-connector.js';
 import { Access } from '../../src/rpc/access.js';
 import type { Call } from '../../src/rpc/call.js';
 import { stream as streamMethod, unary } from '../../src/rpc/method.js';
-import { hangUp } from '../../tools/lab/base/hang-up.js';
 import { listenWith } from '../../tools/lab/base/listener.js';
 import { Certified, connectorOf, type Files } from '../support/certified.js';
 
@@ -185,16 +184,18 @@ t.test('a client without TLS is told to use TLS, in its own protocol', async (t)
   t.match(await answer.json(), { details: [{ reason: 'TLS_NEEDED' }] });
 
   const session = connectHttp2(`http://${address}`);
-  t.teardown(() => hangUp(session));
+  const closed = once(session, 'close');
   const ask = async (method: string, type: string) => {
     const request = session.request({ ':method': method, 'content-type': type }).end();
     const [[head], body] = await Promise.all([once(request, 'response'), textOf(request)]);
     return `${head[':status']} ${head['grpc-status'] ?? body}`;
   };
   const calls = Array.from({ length: 50 }, () => ask('POST', 'application/grpc'));
+  const [get, head] = [ask('GET', 'text/plain'), ask('HEAD', 'text/plain')];
   t.same(await Promise.all(calls), Array(50).fill('200 16'), 'many calls on one connection');
-  t.match(await ask('GET', 'text/plain'), /^401 .*TLS_NEEDED/);
-  t.equal(await ask('HEAD', 'text/plain'), '401 ');
+  t.match(await get, /^401 .*TLS_NEEDED/);
+  t.equal(await head, '401 ');
+  await t.resolves(closed, 'the server ends the connection');
 });
 
 t.test('while a cluster changes to TLS, an address accepts both', async (t) => {

@@ -50,8 +50,11 @@ export class Http2Server {
   readonly #open: OpenStream;
   readonly #connections = new OpenConnections<ServedSocket>();
   readonly #timer: NodeJS.Timeout;
+  readonly #lifeMs: number | undefined;
 
-  constructor(open: OpenStream) {
+  /** @param lifeMs each connection gets a GOAWAY after half of this time, and is cut at its end */
+  constructor(open: OpenStream, lifeMs?: number) {
+    this.#lifeMs = lifeMs;
     this.#open = open;
     // If a peer's machine is gone, no reset arrives, and this process may never send anything that would fail.
     this.#timer = setInterval(() => {
@@ -63,6 +66,9 @@ export class Http2Server {
   readonly take = (socket: Socket): void => {
     const served = new ServedSocket(socket, this.#open);
     this.#connections.keep(served.socket, served);
+    if (this.#lifeMs === undefined) return;
+    setTimeout(() => served.drain(), this.#lifeMs / 2).unref();
+    setTimeout(() => served.socket.destroy(), this.#lifeMs).unref();
   };
 
   /** Refuses new requests, and resolves when the open ones are answered. Those that take longer are cut. */
