@@ -12,7 +12,7 @@ import type { Acceptor } from '../wire/channel.js';
 import { type EtcdCall, type Translation, translation } from './call.js';
 import { etcdError, failStream, reasonOf } from './errors.js';
 import { etcdLease, ownLease } from './keys.js';
-import { lacksLeader, newestRevision } from './revision.js';
+import { newestRevision } from './revision.js';
 import { inBatches } from './streams.js';
 
 /** The shortest time of a lease, in seconds: with etcd's own settings, this is one and a half election time-outs. */
@@ -84,7 +84,20 @@ const timeoutsMax = 3;
 /** Serves all keepalives of a lease that arrive before it begins: clients repeat a keepalive while it is unanswered. */
 interface Renewal {
   readonly request: LeaseKeepAliveRequest;
-  answer?: Promise<LeaseKeepAliveResponse | undefined>;
+  answer?: Promise<Renewed | undefined>;
+}
+
+interface Renewed {
+  readonly response: LeaseKeepAliveResponse;
+  /** Monotonic milliseconds. */
+  readonly at: number;
+}
+
+/** A client counts the TTL from the answer's arrival, and an answer may have waited for earlier ones. Undefined: no time is left. */
+function aged(renewed: Renewed | undefined, clock: Clock): LeaseKeepAliveResponse | undefined {
+  if (renewed === undefined || renewed.response.TTL === 0) return renewed?.response;
+  const TTL = renewed.response.TTL - Math.floor((clock.monotonic() - renewed.at) / 1_000);
+  return TTL > 0 ? { ...renewed.response, TTL } : undefined;
 }
 
 /** Answers keepalives in their order. The stream ends after the last answer to a client that sends nothing more. */
@@ -94,16 +107,17 @@ export function acceptKeepAlives(
 ): Acceptor<LeaseKeepAliveResponse, LeaseKeepAliveRequest> {
   return (channel) => {
     const waiting = new Map<string, Renewal>();
-    // The next stream of the client would bring the same load again. So only a server without a chain sends the client away.
-    const renew = async (request: LeaseKeepAliveRequest): Promise<Awaited<Renewal['answer']>> => {
+    // The next stream of the client would bring the same load again. So the stream ends only if another server may do better.
+    const renew = async (request: LeaseKeepAliveRequest): Promise<Renewed | undefined> => {
       waiting.delete(request.ID);
       for (let timeouts = 0; !channel.isClosed; await pause(clock, retryMs)) {
+        const call = begin(channel.token);
         try {
-          return await keepAlive(begin(channel.token), request);
+          return { response: await keepAlive(call, request), at: clock.monotonic() };
         } catch (thrown) {
           if (reasonOf(thrown) === 'OVERLOADED') continue;
           timeouts += 1;
-          const isBusy = isUnanswered(thrown) && !(await lacksLeader(begin(channel.token)));
+          const isBusy = isUnanswered(thrown) && !call.isStalled;
           if (!isBusy || timeouts > timeoutsMax) failStream(channel, thrown);
         }
       }
@@ -113,7 +127,11 @@ export function acceptKeepAlives(
       const renewals = messages.filter((message) => message !== end);
       for (const renewal of renewals) renewal.answer ??= renew(renewal.request);
       for (const renewal of renewals) {
-        const answer = await renewal.answer;
+        let answer = aged(await renewal.answer, clock);
+        if (answer === undefined) {
+          renewal.answer = renew(renewal.request);
+          answer = (await renewal.answer)?.response;
+        }
         if (answer === undefined) return;
         if (!channel.send(answer)) channel.close('the client does not read its answers');
       }

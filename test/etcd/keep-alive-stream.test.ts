@@ -38,8 +38,8 @@ function streamWith(fault: (id: string, count: number) => Reason | undefined, is
   const channel = new FakeChannel<LeaseKeepAliveResponse, LeaseKeepAliveRequest>('', nobody);
   const clock = new ManualClock();
   const asked: string[] = [];
-  const run = async (verb: string, { id }: { id: string }) => {
-    const reason = verb === 'keepLeaseAlive' ? fault(id, asked.push(id)) : 'DEADLINE';
+  const run = async (_: string, { id }: { id: string }) => {
+    const reason = fault(id, asked.push(id));
     if (reason !== undefined) throw new KeychainError(reason, 'as the test wants');
     return call.run('keepLeaseAlive', { id });
   };
@@ -47,10 +47,17 @@ function streamWith(fault: (id: string, count: number) => Reason | undefined, is
   const stream = acceptKeepAlives(begin, clock)(channel);
   return async (ids: string) => {
     for (const ID of ids) stream.message({ ID });
-    await clock.pass(1_000);
-    await new Promise(setImmediate);
+    for (let step = 0; step < 400; step += 1) {
+      await new Promise(setImmediate);
+      await clock.pass(50);
+    }
     const answered = channel.sent.map(({ ID }) => ID).join('');
-    return { asked: asked.join(''), answered, isClosed: channel.isClosed };
+    return {
+      asked: asked.join(''),
+      answered,
+      lastTtl: channel.sent.at(-1)?.TTL,
+      isClosed: channel.isClosed,
+    };
   };
 }
 
@@ -58,7 +65,7 @@ for (const reason of ['OVERLOADED', 'DEADLINE'] as const) {
   t.test(`${reason} ends no stream, and repeated keepalives share a renewal`, async (t) => {
     const send = streamWith((_, count) => (count === 1 ? reason : undefined));
     const answered = `1${'2'.repeat(3_000)}`;
-    t.same(await send(answered), { asked: '112', answered, isClosed: false });
+    t.same(await send(answered), { asked: '112', answered, lastTtl: 10, isClosed: false });
     t.equal((await send('2')).asked, '1122', 'a later keepalive has its own renewal');
   });
 }
@@ -68,8 +75,17 @@ t.test('an answer does not wait for a later keepalive', async (t) => {
   t.has(await send('123'), { answered: '12', isClosed: false });
 });
 
+t.test('an answer that has waited claims no time that is gone', async (t) => {
+  const behind = (seconds: number) =>
+    streamWith((id, count) => (id === '2' && count < 20 * seconds ? 'OVERLOADED' : undefined))(
+      '123',
+    );
+  t.match(await behind(4.5), { answered: '123', asked: /2$/, lastTtl: 6 });
+  t.match(await behind(12), { answered: '123', asked: /3$/, lastTtl: 10 }, 'it is renewed again');
+});
+
 t.test('a server that cannot renew ends the stream, and drops its backlog', async (t) => {
-  const ended = { answered: '', isClosed: true };
+  const ended = { answered: '', lastTtl: undefined, isClosed: true };
   t.same(await streamWith(() => 'DEADLINE', true)('12'), { ...ended, asked: '1' }, 'cut off');
   t.same(await streamWith(() => 'DEADLINE')('12'), { ...ended, asked: '1111' }, 'always late');
   t.same(await streamWith(() => 'NOT_PERMITTED')('12'), { ...ended, asked: '1' }, 'no right');
