@@ -3,6 +3,7 @@ import type { NameRange } from '../../data/key-range.js';
 import type { KeyValue } from '../../data/key-value.js';
 import type { Version } from '../../gen/keychaindb/v1/log.js';
 import { tombstone } from '../ledger/fold.js';
+import { LeafList, LeafNames } from './sorted-names.js';
 import type { Written } from './version-record.js';
 
 /*
@@ -34,6 +35,9 @@ interface Pruned {
 /** Versions that one step of `prune` removes, and leaves that it visits. */
 const prunedMax = 1_024;
 const prunedLeavesMax = 64;
+
+/** With this many leaves for each key of a full leaf, the names are packed: from about 150,000 keys on. */
+const packedFactor = 4;
 
 const chunkBits = 12;
 const chunkMask = (1 << chunkBits) - 1;
@@ -162,7 +166,7 @@ interface Tally {
 }
 
 interface Leaf extends Tally {
-  readonly names: string[];
+  readonly names: LeafNames;
   /** The newest version of each key. */
   readonly rows: Row[];
   /** The newest revision that created or deleted a key of this leaf. */
@@ -171,7 +175,7 @@ interface Leaf extends Tally {
   deletion: Written | undefined;
 }
 
-function leafOf(names: string[], rows: Row[], countedAt: number): Leaf {
+function leafOf(names: LeafNames, rows: Row[], countedAt: number): Leaf {
   return { names, rows, countedAt, deletion: undefined, keys: 0, bytes: 0, entrySum: 0 };
 }
 
@@ -187,11 +191,9 @@ export class KeyIndex {
   /** Bytes of the records of all versions. */
   bytes = 0;
   readonly #leafKeysMax: number;
-  readonly #leaves: Leaf[] = [leafOf([], [], 0)];
+  readonly #leaves = new LeafList(leafOf(new LeafNames(), [], 0));
   /** Leaves with a `deletion`. Each write settles one, so that the value cache learns which versions are dead. */
   readonly #unsettled: Leaf[] = [];
-  /** Leaf i holds the names above bound i - 1, through bound i. The last leaf has no bound. */
-  readonly #bounds: string[] = [];
 
   constructor(leafKeysMax = 256) {
     this.#leafKeysMax = leafKeysMax;
@@ -203,9 +205,9 @@ export class KeyIndex {
 
   /** The newest write of a key, which may be a deletion. */
   newest(name: string): Row {
-    const { names, rows } = this.#leaf(search(this.#bounds, name));
-    const at = search(names, name);
-    return names[at] === name ? (rows[at] ?? noRow) : noRow;
+    const { names, rows } = this.#leaf(this.#leaves.search(name));
+    const at = names.search(name);
+    return names.isAt(at, name) ? (rows[at] ?? noRow) : noRow;
   }
 
   /** The version of a key in the state at a revision; `noRow`: the key did not exist. */
@@ -222,10 +224,10 @@ export class KeyIndex {
   ): Row {
     const unsettled = this.#unsettled.pop();
     if (unsettled !== undefined) this.#settle(unsettled);
-    const place = search(this.#bounds, name);
+    const place = this.#leaves.search(name);
     const leaf = this.#leaf(place);
-    const at = search(leaf.names, name);
-    const previous = leaf.names[at] === name ? (leaf.rows[at] ?? noRow) : noRow;
+    const at = leaf.names.search(name);
+    const previous = leaf.names.isAt(at, name) ? (leaf.rows[at] ?? noRow) : noRow;
     const row = this.rows.add(version, bytes, valueBytes, previous);
     this.bytes += bytes;
     this.#tally(leaf, previous, -1);
@@ -235,9 +237,10 @@ export class KeyIndex {
     }
     if (previous !== noRow) leaf.rows[at] = row;
     else {
-      leaf.names.splice(at, 0, name);
+      leaf.names.insert(at, name);
       leaf.rows.splice(at, 0, row);
       if (leaf.names.length > this.#leafKeysMax) this.#split(place);
+      else if (this.#leaves.length > packedFactor * this.#leafKeysMax) leaf.names.packIfDue();
     }
     return row;
   }
@@ -248,7 +251,7 @@ export class KeyIndex {
     const deletion = { ...tombstone, revision, index };
     const { first, last } = this.#placesOf(range);
     for (let place = first; place <= last; place += 1) {
-      const leaf = this.#leaves[place] as Leaf;
+      const leaf = this.#leaves.at(place);
       if (leaf.keys === 0) continue;
       leaf.countedAt = revision;
       if (place > first && place < last) {
@@ -273,13 +276,13 @@ export class KeyIndex {
     const { first, last } = this.#placesOf(range);
     const step = reverse ? -1 : 1;
     for (let place = reverse ? last : first; place >= first && place <= last; place += step) {
-      const { keys, countedAt } = this.#leaves[place] as Leaf;
+      const { keys, countedAt } = this.#leaves.at(place);
       if (keys === 0 && countedAt <= revision) continue;
       const leaf = this.#leaf(place);
       const { begin, end } = sliceOf(leaf, range);
       for (let at = reverse ? end - 1 : begin; at >= begin && at < end; at += step) {
         const row = this.#visible(leaf.rows[at] ?? noRow, revision);
-        if (row !== noRow && !visit(leaf.names[at] ?? '', row)) return;
+        if (row !== noRow && !visit(leaf.names.at(at), row)) return;
       }
     }
   }
@@ -289,7 +292,7 @@ export class KeyIndex {
     const { first, last } = this.#placesOf(range);
     let count = 0;
     for (let place = first; place <= last; place += 1) {
-      const { keys, countedAt } = this.#leaves[place] as Leaf;
+      const { keys, countedAt } = this.#leaves.at(place);
       if (place > first && place < last && countedAt <= revision) {
         count += keys;
         continue;
@@ -334,7 +337,7 @@ export class KeyIndex {
     const { rows } = this;
     for (const place of this.#places()) {
       const leaf = this.#leaf(place);
-      const keys = leaf.names.map((name, at) => [name, leaf.rows[at] ?? noRow] as const);
+      const keys = leaf.rows.map((row, at) => [leaf.names.at(at), row] as const);
       for (const [name, newest] of keys) {
         let row = rows.oldest(newest);
         for (; row !== noRow && rows.entry.of(row) <= entry; row = rows.next.of(row))
@@ -346,8 +349,8 @@ export class KeyIndex {
   /** The place of each leaf, in order, while leaves are split and removed. */
   *#places(): Iterable<number> {
     for (let from: string | undefined = ''; from !== undefined; ) {
-      const place: number = search(this.#bounds, from);
-      const bound: string | undefined = this.#bounds[place];
+      const place: number = this.#leaves.search(from);
+      const bound: string | undefined = this.#leaves.boundAt(place);
       from = bound === undefined ? undefined : `${bound}\0`;
       yield place;
     }
@@ -363,29 +366,26 @@ export class KeyIndex {
       while (rows.entry.of(row) > entry) row = rows.previous.of(row);
       if (rows.exists(row)) row = rows.previous.of(row);
       if (row === noRow) continue;
-      detached.set(leaf.names[at] ?? '', row);
+      detached.set(leaf.names.at(at), row);
       const kept = rows.next.of(row);
       rows.next.set(row, noRow);
       if (kept !== noRow) rows.previous.set(kept, noRow);
       else {
-        leaf.names.splice(at, 1);
+        leaf.names.remove(at);
         leaf.rows.splice(at, 1);
       }
     }
-    if (leaf.names.length === 0 && place < this.#bounds.length) {
-      this.#leaves.splice(place, 1);
-      this.#bounds.splice(place, 1);
-    }
+    if (leaf.names.length === 0 && place < this.#leaves.length - 1) this.#leaves.remove(place);
     return detached;
   }
 
   #placesOf({ from, to }: NameRange): { readonly first: number; readonly last: number } {
-    const last = to === undefined ? this.#bounds.length : search(this.#bounds, to);
-    return { first: search(this.#bounds, from), last };
+    const last = to === undefined ? this.#leaves.length - 1 : this.#leaves.search(to);
+    return { first: this.#leaves.search(from), last };
   }
 
   #leaf(place: number): Leaf {
-    const leaf = this.#leaves[place] as Leaf;
+    const leaf = this.#leaves.at(place);
     this.#settle(leaf);
     return leaf;
   }
@@ -422,29 +422,16 @@ export class KeyIndex {
   #split(place: number): void {
     const left = this.#leaf(place);
     const half = left.names.length >>> 1;
-    const right = leafOf(left.names.splice(half), left.rows.splice(half), left.countedAt);
+    const right = leafOf(left.names.splitOff(half), left.rows.splice(half), left.countedAt);
     for (const row of right.rows) {
       this.#tally(left, row, -1);
       this.#tally(right, row, 1);
     }
-    this.#leaves.splice(place + 1, 0, right);
-    this.#bounds.splice(place, 0, left.names[half - 1] ?? '');
+    this.#leaves.split(place, left.names.at(half - 1), right);
   }
 }
 
 /** The places of a range in a leaf, without the end. */
 function sliceOf({ names }: Leaf, { from, to }: NameRange): { begin: number; end: number } {
-  return { begin: search(names, from), end: to === undefined ? names.length : search(names, to) };
-}
-
-/** Binary search: returns the index of the first name that is not below `name`. */
-function search(names: readonly string[], name: string): number {
-  let low = 0;
-  let high = names.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((names[middle] as string) < name) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return { begin: names.search(from), end: to === undefined ? names.length : names.search(to) };
 }

@@ -382,8 +382,8 @@ export const store: readonly Mutant[] = [
     'store: a sweep goes on after the bound of the next leaf',
     'R17',
     'chain/store/key-index.ts',
-    'const bound: string | undefined = this.#bounds[place];',
-    'const bound: string | undefined = this.#bounds[place + 1];',
+    'const bound: string | undefined = this.#leaves.boundAt(place);',
+    'const bound: string | undefined = this.#leaves.boundAt(place + 1);',
   ),
   one(
     'store: a count trusts a leaf that has changed since',
