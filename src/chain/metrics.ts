@@ -41,7 +41,7 @@ const ofState: MetricTable<NodeState> = {
   log_start_revision: aliasOf(ofLog, 'log_start_index'),
   base_revision: aliasOf(ofLog, 'base_index'),
   state_compared_revision: aliasOf(ofLog, 'state_compared_index'),
-  incomplete: ['1 while the node receives a state transfer.', (s) => s.incomplete],
+  incomplete: ['1 while the store holds only a part of a state transfer.', (s) => s.incomplete],
   staged_keys: [
     'Dirty keys: something of them is staged above the watermark.',
     (s) => s.ledger.dirty.size,

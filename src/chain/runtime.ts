@@ -54,7 +54,7 @@ import { isDamaged } from './protocol/disputes.js';
 import type { ChainEvent } from './protocol/events.js';
 import type { ChainEffect, ChainInput, WipeCause } from './protocol/inputs.js';
 import { heartbeatOf } from './protocol/report.js';
-import { mayKeepPart, spaceReport } from './protocol/space.js';
+import { hasUselessPart, spaceReport } from './protocol/space.js';
 import { type Remembered, startState } from './protocol/start.js';
 import type { NodeIdentity, NodeState } from './protocol/state.js';
 import { mayPeerShow } from './protocol/views.js';
@@ -412,9 +412,7 @@ export class NodeHandle {
 
   /** A store that holds a part of a snapshot is emptied, unless the next incarnation can resume the transfer (R17). */
   #over(removal: Removal): void {
-    const { incomplete, transferred, space } = this.state;
-    const isUseless = incomplete && (transferred === undefined || !mayKeepPart(space.reading));
-    this.#onRemoved({ ...removal, wipe: removal.wipe || isUseless });
+    this.#onRemoved({ ...removal, wipe: removal.wipe || hasUselessPart(this.state) });
   }
 
   #tick(): void {
@@ -426,12 +424,12 @@ export class NodeHandle {
     if (needsProbes(this.state)) this.#vitals.probe();
     this.#changes.look(now);
     if (log.damage !== undefined && !isDamaged(this.state)) this.damaged(log.damage);
-    const { bytes, pastVersions } = this.versions.index;
+    const { bytes, pastVersions, live } = this.versions.index;
     const dataBytes = this.state.transferred?.bytes ?? bytes;
     const health = this.#options.health?.();
     const isHeapFull =
       health !== undefined && health.heapBytes >= heapFullShare * health.heapBytesMax;
-    const space = { disk: log.space(), dataBytes, pastVersions, isHeapFull };
+    const space = { disk: log.space(), dataBytes, pastVersions, keys: live.keys, isHeapFull };
     this.#loop.give({ type: 'Ticked', now, wall, space, clockCorrectionMs });
     const uses = this.#tickets.report(now);
     if (uses.length > 0) this.#loop.give({ type: 'TokensUsed', uses, now });

@@ -4,7 +4,7 @@ import { addressOf, dialedHere, isWildcard } from '../base/address.js';
 import { KeychainError } from '../base/errors.js';
 import { exitCodes } from '../base/exit-codes.js';
 import { comparePaceDefault } from '../chain/protocol/comparison.js';
-import { indexBytesOfVersion } from '../chain/store/limits.js';
+import { indexBytesOfVersion, offHeapBytesOfKey } from '../chain/store/limits.js';
 import type { OperationLimits } from '../data/limits.js';
 import { roleDirectories } from '../server/bootstrap/inspect.js';
 import type {
@@ -226,6 +226,7 @@ function nodeOf(flags: Omit<NodeFlags, 'coordinators'>): NodeConfig {
     bytesMax: flags.logBytesMax,
     entriesMax: flags.logEntriesMax,
     versionsMax: Math.floor(quarterOfMemory() / indexBytesOfVersion),
+    keysMax: Math.floor(quarterOfMemory() / offHeapBytesOfKey),
     ...(historyAge !== undefined && { historyAgeMs: historyAge }),
     ...(quotaBytes > 0 && { quotaBytes }),
   };

@@ -115,6 +115,8 @@ t.test('a part of a snapshot is no store', async (t) => {
   t.equal((await open(engine)).fault, undefined, 'unless the transfer can resume');
   engine.space = () => ({ freeBytes: 2e9, totalBytes: 1e10 });
   t.match(await open(engine), { fault: 'incomplete' }, 'but not on a disk that is nearly full');
+  Object.assign(engine, { space: () => undefined, damage: 'a table is damaged' });
+  t.match(await open(engine), { fault: 'incomplete' }, 'nor with damage');
 });
 
 t.test(

@@ -55,6 +55,36 @@ t.test('a head with a full heap refuses writes that add data', async (t) => {
   t.equal(c.writeOf(c.write('a', { $case: 'delete', value: deletion })), 'committed 3');
 });
 
+t.test('a head refuses growth when the rows of its keys fill their memory', async (t) => {
+  const c = chain();
+  const { state } = c.node('a');
+  Object.assign(state, { bounds: { ...state.bounds, keysMax: 10 } });
+  const outcomes = [9, 10].map((keys) => {
+    c.give('a', {
+      type: 'Ticked',
+      now: c.now,
+      wall: c.wall,
+      space: { disk: undefined, dataBytes: 0, keys },
+    });
+    return put(c);
+  });
+  t.same(outcomes, ['committed 2', 'DISK_FULL']);
+  t.match(spaceReport(state).noSpace, 'the memory limit of a allows 10 keys');
+});
+
+t.test('R17: a node that waits gives up its partial snapshot when the disk fills', async (t) => {
+  const c = new PureCluster();
+  c.start('a');
+  const transferred = { index: 1, through: key, bytes: mebibyte };
+  Object.assign(c.node('a').state, { incomplete: true, transferred });
+  const wipes = [totalBytes, needed].map((freeBytes) => {
+    const space = { disk: { freeBytes, totalBytes }, dataBytes: mebibyte };
+    c.give('a', { type: 'Ticked', now: c.now, wall: c.wall, space });
+    return c.node('a').stopped?.wipe;
+  });
+  t.same(wipes, [undefined, true]);
+});
+
 t.test('a node keeps as much free as its data takes', async (t) => {
   const c = chain();
   measure(c, { b: needed + 101 * mebibyte }, 100 * mebibyte);

@@ -91,7 +91,7 @@ export class NodeCheck implements LogCheck {
 
   async end(folder: LogFolder, found: Findings): Promise<string> {
     if ((await folder.get(incompleteKey)) !== undefined) {
-      this.what = 'a part of a snapshot: the node empties this store when it starts';
+      this.what = 'a part of a snapshot: the node gets the rest, or empties this store';
       return '';
     }
     if (!this.#isKnown) {

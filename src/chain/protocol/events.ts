@@ -29,7 +29,7 @@ export type NodeEvent = Kinds<{
   BaseMade: { base: LogMark };
   /** The log begins after `through`. */
   LogDropped: { through: LogMark };
-  /** R17: everything in this store is deleted, and a record says so. The store counts for nothing until the snapshot is whole. */
+  /** R17: the store is emptied except for `transferred`, and a record says so. The store counts for nothing until the snapshot is whole. */
   SnapshotBegun: { base: SnapshotBase; at: EntryId; transferred?: TransferProgress | undefined };
   ChunkTaken: { isLast: boolean };
   /** This many chunks of the snapshot are in the store. */

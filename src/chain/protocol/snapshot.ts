@@ -32,7 +32,7 @@ export function beginInstall(
     return;
   }
   if (resumes && state.transferred === undefined) {
-    closeUp(turn, 'a snapshot that resumes nothing');
+    closeUp(turn, 'the sender resumes a transfer, but this store has no partial snapshot');
     return;
   }
   assert(

@@ -1,6 +1,6 @@
 import { type LogRecord, writesOf } from '../../data/records.js';
 import { MemberState, type NodeVitals, NoSpaceCause } from '../../gen/keychaindb/v1/coordinator.js';
-import { closeUp } from './give-up.js';
+import { closeUp, startOver } from './give-up.js';
 import { stagedBytesMax } from './limits.js';
 import type { Refusal } from './messages.js';
 import type { NodeState, Shortage, Space, SpaceReading } from './state.js';
@@ -41,9 +41,15 @@ export function roomOf({ disk, dataBytes }: SpaceReading): number | undefined {
   return Math.max(0, Math.floor(disk.freeBytes - needed));
 }
 
-/** R17: the part of a snapshot is not kept if its space could be the reason why the node is not admitted again. */
+/** R17: a partial snapshot is kept only if enough space remains for the node's admission. */
 export function mayKeepPart(reading: SpaceReading): boolean {
   return (roomOf(reading) ?? Infinity) > (reading.disk?.freeBytes ?? 0) / 2;
+}
+
+/** Does the store hold a partial snapshot from which no transfer should resume? */
+export function hasUselessPart({ incomplete, transferred, space, findings }: NodeState): boolean {
+  if (!incomplete) return false;
+  return transferred === undefined || findings.damage !== undefined || !mayKeepPart(space.reading);
 }
 
 function flushRoomOf({ totalBytes }: { readonly totalBytes: number }): number {
@@ -82,6 +88,8 @@ export function tickSpace(turn: Turn, reading: SpaceReading, now: number): void 
   space.reading = reading;
   space.diskRoomBytes = roomOf(reading);
   noteRoom(state, self.id, space.diskRoomBytes);
+  if (active === undefined && !state.removed && hasUselessPart(state))
+    startOver(turn, 'its partial snapshot is damaged, or takes too much of the disk');
   if (isTooFullToSync(state)) closeUp(turn, 'the disk of this member is full');
   // The reading counts only committed writes.
   const quotaLeft = (bounds.quotaBytes ?? Infinity) - reading.dataBytes;
@@ -187,6 +195,11 @@ function whatIsShort(
   if (bytes + addedBytes >= space.quotaLimit) {
     const why = `the data and its history have reached the quota of ${bounds.quotaBytes} bytes (--quota-bytes)`;
     return { cause: NoSpaceCause.QUOTA, why };
+  }
+  const { keysMax = Infinity } = state.bounds;
+  if ((space.reading.keys ?? 0) >= keysMax) {
+    const why = `the memory limit of ${state.self.id} allows ${keysMax} keys`;
+    return { cause: NoSpaceCause.HEAP, why };
   }
   if (space.reading.isHeapFull === true) {
     const why = `the heap of ${state.self.id} is nearly full (its memory limit, or NODE_OPTIONS=--max-old-space-size)`;

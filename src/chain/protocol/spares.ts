@@ -80,7 +80,7 @@ function isMeantFor(view: View, spare: Name, source: Name): boolean {
   return meant !== undefined && sameName(meant, source);
 }
 
-/** A state transfer is not interrupted: it would begin again. */
+/** A state transfer is not interrupted: another source may have to begin again. */
 export function onFeedOffer(turn: Turn, from: Name): void {
   const { active, self, up, sparing } = turn.state;
   if (active === undefined || up?.isSpare !== true || !up.reconciled) return;

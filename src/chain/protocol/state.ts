@@ -217,6 +217,7 @@ export interface SpaceReading {
   readonly isHeapFull?: boolean;
   /** Versions in the index that the newest state does not show. */
   readonly pastVersions?: number;
+  readonly keys?: number;
   readonly disk: { readonly freeBytes: number; readonly totalBytes: number } | undefined;
   /** Of all kept versions. */
   readonly dataBytes: number;

@@ -52,7 +52,8 @@ interface Install {
   readonly tally: BaseTally;
   /** All records but the objects: they become the base of this store. */
   readonly records: SnapshotRecord[];
-  readonly kept: KeptPart | undefined;
+  /** Until the last reference has come. */
+  kept: KeptPart | undefined;
   transferred: TransferProgress | undefined;
 }
 
@@ -114,6 +115,11 @@ export class Installer {
       if (!this.#isNow(dial)) return;
       for (const record of found) this.#take(install, record);
       const added = chunk.records.slice(references.length);
+      if (kept !== undefined && (added.length > 0 || chunk.last)) {
+        install.kept = undefined;
+        await kept.finish(versions.index.bytes);
+        if (!this.#isNow(dial)) return;
+      }
       const ops = added.map((record) => this.#take(install, record));
       const last = added.findLast(isVersion);
       if (last !== undefined) {
@@ -148,7 +154,6 @@ export class Installer {
   /** The last step: the store is whole, and its log goes on after the snapshot. */
   complete(dial: number): void {
     const { log, versions, give, now } = this.#parts;
-    this.#next(dial, ({ kept }) => kept?.finish());
     this.#then(dial, ({ base, tally, records }) => {
       const [at, revision] = [entryOf(base), revisionOfBase(base)];
       const [keys, hash] = [versions.index.live.keys, tally.hashAt(at)];

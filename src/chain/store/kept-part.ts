@@ -9,12 +9,14 @@ import { checksumFor, checksumIn, nameOf, unseal } from '../../log/record.js';
 import { deleteRecords, type Records } from './base.js';
 
 /*
- * A state transfer that broke off leaves version records in the store (R17). The next snapshot may come from another member, and be of a
+ * An interrupted state transfer leaves version records in the store (R17). The next snapshot may come from another member, and be of a
  * later state. So it still lists each of its records in that range, but as a reference: the key and the checksum. The receiver
  * compares them with its own records, and deletes those that are not listed.
  */
 
 const progressKey = metaKey('transferred');
+/** If less of the kept part is used, the engine rewrites its tables. */
+const usedShareMin = 3 / 4;
 
 export function recordProgress(progress: TransferProgress | undefined): WriteOp {
   return progress ? put(progressKey, encoded(TransferProgress, progress)) : del(progressKey);
@@ -75,12 +77,12 @@ export class KeptPart {
     throw new KeychainError('CORRUPT', what);
   }
 
-  /** Deletes the records after the last reference. */
-  async finish(): Promise<void> {
-    await deleteRecords(
-      this.#log,
-      { gte: this.#from, lt: afterKey(this.progress.through) },
-      this.#goesOn,
-    );
+  /** Deletes the records after the last reference, before new ones need their space. @param usedBytes of the resolved records */
+  async finish(usedBytes: number): Promise<void> {
+    const lt = afterKey(this.progress.through);
+    await deleteRecords(this.#log, { gte: this.#from, lt }, this.#goesOn);
+    if (usedBytes >= usedShareMin * this.progress.bytes || !this.#goesOn()) return;
+    // A transfer that waited for this would look stuck. If the disk fails, its next write does, too.
+    this.#log.reclaim({ gte: versionPrefix, lt }).catch(() => undefined);
   }
 }

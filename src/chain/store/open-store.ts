@@ -49,7 +49,8 @@ export async function openStore(options: OpenStoreOptions): Promise<EventLog | S
 }
 
 async function canResume(log: EventLog): Promise<boolean> {
-  const { transferred } = (await remember(log).catch(leaveDamage)) ?? {};
+  const { transferred, findings } = (await remember(log).catch(leaveDamage)) ?? {};
+  if (log.damage !== undefined || findings?.damage !== '') return false;
   return (
     transferred !== undefined && mayKeepPart({ disk: log.space(), dataBytes: transferred.bytes })
   );

@@ -84,7 +84,7 @@ export class SnapshotFeed {
     if (forwarder.isStopped) return;
     const figures = { chunks, objects, sessions: tally.sessions, stateHash: tally.hashAt(at) };
     const snapshot = { ...base, ...figures, epochRanges: cutAfter(epochRanges, at.index) };
-    // Of the old records, a later state shows only such that an earlier state shows, too.
+    // A later state needs no record in the kept range that the earlier one lacked.
     const kept =
       hasVersions && (transferred?.index ?? Infinity) <= at.index ? transferred : undefined;
     forwarder.say({ ...first, snapshot, resumes: kept && true });

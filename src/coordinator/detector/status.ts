@@ -88,7 +88,7 @@ export function whyNotFed(
   if (lacksRoom(state, member, view)) return 'its disk is short of space';
   if (fed !== undefined) return `${fed.id} catches up first`;
   const isPart = state.heard.get(member.id)?.beat.incomplete === true;
-  return isPart ? 'its store holds a part of a snapshot: it gets the rest' : '';
+  return isPart ? 'its store holds a part of a snapshot: it gets a whole one' : '';
 }
 
 /** Why an operator may not give up the serving members and go on with this one alone; '' if that is allowed. */
@@ -119,7 +119,9 @@ export function whyNotRecovered(
   const member = view.others.find((m) => m.id === id);
   if (member === undefined || member.state !== MemberState.WAITING) return '';
   if (!isHeard(state, member, timing, now)) return `${id} is not heard: start it first`;
-  return isIntact(state, member, view.lineage) ? '' : `the store of ${id} is not whole`;
+  return isIntact(state, member, view.lineage)
+    ? ''
+    : `the store of ${id} is not whole: name another node, or restore a backup`;
 }
 
 /** The largest value of a 32-bit field: a longer time could not be sent at all. */

@@ -2,6 +2,7 @@ import { assert } from '../../base/assert.js';
 import { equalBytes, noBytes, toHex } from '../../base/bytes.js';
 import { wallOf } from '../../chain/ledger/log-time.js';
 import { everyoneIn } from '../../chain/protocol/views.js';
+import { incompleteKey } from '../../chain/store/base.js';
 import { rememberLedger, seenKey } from '../../chain/store/node-store.js';
 import { registryOf, storeLoneGroup } from '../../coordinator/lone-group.js';
 import { View } from '../../gen/keychaindb/v1/coordinator.js';
@@ -100,7 +101,8 @@ async function copyAtRest(
 async function emptyNode(node: DataFolder, keeper: StoreKeeper): Promise<void> {
   const why = `the cluster has gone on without the data of ${node.id}`;
   // A store without a view has taken no entry (R1). It may hold the backup that the other cluster has begun with.
-  const isEmpty = (await node.engine.get(seenKey)) === undefined;
+  const hasView = (await node.engine.get(seenKey)) !== undefined;
+  const isEmpty = !hasView || (await node.engine.get(incompleteKey)) !== undefined;
   await keeper.resolve(node, { ...(await findingAtRest(node, 'recovered', why)), isEmpty });
 }
 

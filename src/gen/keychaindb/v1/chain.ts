@@ -100,7 +100,7 @@ export interface FollowHello {
   readonly spare?:
     | boolean
     | undefined;
-  /** What the sender has of a state transfer that broke off. */
+  /** What the follower has of an interrupted state transfer. */
   readonly transferred?: TransferProgress | undefined;
 }
 

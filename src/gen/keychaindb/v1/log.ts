@@ -379,7 +379,7 @@ export interface TransferProgress {
   /** The store has the version records that the state at this entry shows, through this record key. */
   readonly index: number;
   readonly through: Uint8Array;
-  /** Of these records. */
+  /** Total size of these records. */
   readonly bytes: number;
 }
 

@@ -259,8 +259,8 @@ export const chain: readonly Mutant[] = [
     'resume: records after the last reference stay',
     'R17',
     'chain/store/install.ts',
-    'kept?.finish()',
-    'kept',
+    'await kept.finish(versions.index.bytes);',
+    '',
   ),
   one(
     'resume: a kept record is not compared',
