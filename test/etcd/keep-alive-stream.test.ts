@@ -45,9 +45,9 @@ function streamWith(fault: (id: string, count: number) => Reason | undefined, is
   };
   const begin = () => ({ ...call, run, isStalled }) as unknown as EtcdCall;
   const stream = acceptKeepAlives(begin, clock)(channel);
-  return async (ids: string) => {
+  return async (ids: string, seconds = 1) => {
     for (const ID of ids) stream.message({ ID });
-    for (let step = 0; step < 400; step += 1) {
+    for (let step = 0; step < 20 * seconds; step += 1) {
       await new Promise(setImmediate);
       await clock.pass(50);
     }
@@ -79,6 +79,7 @@ t.test('an answer that has waited claims no time that is gone', async (t) => {
   const behind = (seconds: number) =>
     streamWith((id, count) => (id === '2' && count < 20 * seconds ? 'OVERLOADED' : undefined))(
       '123',
+      20,
     );
   t.match(await behind(4.5), { answered: '123', asked: /2$/, lastTtl: 6 });
   t.match(await behind(12), { answered: '123', asked: /3$/, lastTtl: 10 }, 'it is renewed again');
