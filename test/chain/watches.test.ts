@@ -226,9 +226,11 @@ t.test('a client that reads slowly gets the rest from the log, and holds nobody 
   }
   t.equal(fast.told().length, 10);
   t.equal(slow.told().length, 3, 'a little more than 1 MiB waits');
+  const searches = t.capture(node.log, 'blockOf', node.log.blockOf);
   slow.channel.isSlow = false;
   slow.channel.take();
   await quiet();
+  t.equal(searches().length, 0, 'the node has kept its place in the log');
   t.same(slow.told(), fast.told());
   node.write('b', 'live');
   await node.commit();

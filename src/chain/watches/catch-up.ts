@@ -81,6 +81,10 @@ export class CatchUp {
     const { start } = log;
     let next = Number.POSITIVE_INFINITY;
     for (const watch of this.#late) next = Math.min(next, watch.next);
+    for (const { postponed } of this.#late) {
+      if (postponed?.revision === next && postponed.after.index >= start.index)
+        return feedFrom(postponed.after, next - 1);
+    }
     try {
       const { watermark, synced, committedRevision } = state.ledger;
       // A replica commits before it syncs, and the search reads the disk.

@@ -86,12 +86,15 @@ export class Feed {
   isLive = false;
   readonly #options: FeedOptions;
   #after: EntryId;
+  /** The entry before the block that is being told. */
+  #before: EntryId;
   #revision: number;
 
   /** @param revision of the data after that entry, or any later revision that no watch of this feed needs */
   constructor(options: FeedOptions, after: EntryId, revision: number) {
     this.#options = options;
     this.#after = after;
+    this.#before = after;
     this.#revision = revision;
   }
 
@@ -120,6 +123,7 @@ export class Feed {
     for await (const block of log.read(this.#after)) {
       const { watermark } = state.ledger;
       assert(block.end.index <= watermark.index, 'watches hear of committed entries only');
+      this.#before = block.previous;
       this.#after = block.end;
       await this.#tell(block);
       blocks += 1;
@@ -161,7 +165,11 @@ export class Feed {
     if (this.watches.withPrevious === 0) return 0;
     const { rows } = this.#options.history.index;
     let bytes = 0;
-    for (const change of changes) bytes += rows.valueBytes.of(this.#replacedRow(change));
+    for (const change of changes) {
+      // The look-up passes all later versions of the key.
+      if (this.watches.of(change.name).length > 0)
+        bytes += rows.valueBytes.of(this.#replacedRow(change));
+    }
     return bytes;
   }
 
@@ -289,6 +297,7 @@ export class Feed {
   #postpone(watch: ClientWatch, [first]: readonly Change[]): void {
     this.watches.delete(watch);
     watch.next = first?.revision ?? watch.next;
+    if (first !== undefined) watch.postponed = { revision: first.revision, after: this.#before };
     watch.reader.postpone(watch);
   }
 

@@ -1,7 +1,12 @@
 import { toMapKey } from '../../base/bytes.js';
 import { changesKey, deletedRangesOf, type Write, writesOf } from '../../data/records.js';
 import type { WatchedKeys } from '../../data/watch.js';
-import { ChainRecord, type DeletedRange, type Envelope } from '../../gen/keychaindb/v1/log.js';
+import {
+  ChainRecord,
+  type DeletedRange,
+  type EntryId,
+  type Envelope,
+} from '../../gen/keychaindb/v1/log.js';
 import { revisionOf } from '../ledger/fold.js';
 import type { KeyWatches } from './key-watches.js';
 
@@ -21,6 +26,8 @@ export interface Watch<Reader = object> {
   readonly isResumed?: boolean;
   /** The first revision that the client may lack. */
   next: number;
+  /** Where it left its feed: the block after this entry has that revision. A search would read many blocks. */
+  postponed?: { readonly revision: number; readonly after: EntryId };
   /** The client was told where the watch begins. */
   hasBegun: boolean;
 }

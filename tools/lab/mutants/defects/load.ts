@@ -247,6 +247,20 @@ export const load: readonly Mutant[] = [
     '',
   ),
   one(
+    'load: a slow watch goes on after the block that it lacks',
+    'R24',
+    'chain/watches/feed.ts',
+    'this.#before = block.previous',
+    'this.#before = block.end',
+  ),
+  one(
+    'load: a slow watch searches the log after each pause',
+    'R24',
+    'chain/watches/catch-up.ts',
+    'postponed?.revision === next',
+    'postponed?.revision === -1',
+  ),
+  one(
     'load: keepalives rest with the backlog',
     'fair queue',
     'proxy/fair-queue.ts',
