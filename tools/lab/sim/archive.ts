@@ -298,7 +298,10 @@ function reportsLostRecord(world: World): boolean {
   const [only, ...more] = world.places.filter(({ node }) => node !== undefined);
   const damage = only?.rotten === true ? only.node?.state.findings.damage : undefined;
   if (damage === undefined || more.length > 0) return false;
-  return archiveVitalsIn(world, only?.id)?.shipping?.error.includes(damage.what) === true;
+  const error = archiveVitalsIn(world, only?.id)?.shipping?.error ?? '';
+  // The node keeps only its first finding, and a snapshot may meet another record.
+  const isRotten = only?.rottenRecords?.some((name) => error.includes(`record ${name}:`)) === true;
+  return isRotten || error.includes(damage.what);
 }
 
 /** Like a folder, it fails while the marker of a call is absent. */

@@ -1,5 +1,6 @@
 import { MemberState } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import { blockKey, blockPrefix, endOfPrefix } from '../../../src/log/keys.js';
+import { nameOf } from '../../../src/log/record.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import { objectKeys } from './alterations.js';
 import { canForget, canSpare } from './bearable-losses.js';
@@ -194,7 +195,9 @@ export function rotObject(weather: Weather, random: SeededRandom, place: Place):
   if (keys.length === 0) return;
   weather.did('object rots', place.id, 'an object has changed on its disk');
   countPair(weather, place);
-  disk.flipByte(random.pick(keys), random.int(8));
+  const key = random.pick(keys);
+  disk.flipByte(key, random.int(8));
+  place.rottenRecords = [...(place.rottenRecords ?? []), nameOf(key)];
   place.rotten = true;
   place.needsRefill = true;
 }

@@ -213,6 +213,8 @@ export class Place {
   hasLostBatch?: boolean;
   /** A record of a running node is damaged: the node may refuse to read it, and nothing else. */
   rotten?: boolean;
+  /** The records that have rotted, by their names in errors. */
+  rottenRecords?: readonly string[];
   /** A coordinator that has synced an entry. Until then its admission may need all the others (decision 16). */
   hasTakenPart?: boolean;
   /** A coordinator that started with an older copy of its disk: it may be refused for that. */
