@@ -1,5 +1,5 @@
 import { type Cancel, type Clock, every } from '../base/clock.js';
-import { isUnanswered, KeychainError } from '../base/errors.js';
+import { isUnanswered } from '../base/errors.js';
 import {
   WatchCreateRequest_FilterType as Filter,
   type WatchCreateRequest,
@@ -11,7 +11,14 @@ import type { ClientWatches } from '../retry/watches.js';
 import type { Acceptor, Channel, ChannelHandler } from '../wire/channel.js';
 import type { EtcdCall } from './call.js';
 import type { PreviousValues } from './deferred-events.js';
-import { etcdError, failStream, isAboutUser, reasonOf, refusalText } from './errors.js';
+import {
+  etcdError,
+  failStream,
+  isAboutUser,
+  reasonOf,
+  refusalText,
+  toEtcdError,
+} from './errors.js';
 import { type AskedKeys, isEmptyRange, isOneKey, rangeOf } from './keys.js';
 import { lacksLeader, newestRevision } from './revision.js';
 import { StreamProgress } from './stream-progress.js';
@@ -134,9 +141,7 @@ class WatchStream implements ChannelHandler<WatchRequest> {
 
   /** The client goes on at another server. */
   #end(thrown: unknown): void {
-    // The Go client takes RESOURCE_EXHAUSTED as the end of all its watches.
-    const isBusy = reasonOf(thrown) === 'OVERLOADED';
-    failStream(this.#channel, isBusy ? new KeychainError('NOT_SERVING', 'overloaded') : thrown);
+    failStream(this.#channel, seemsFinal(thrown) ? etcdError('timedOut') : thrown);
   }
 
   #create(request: WatchCreateRequest, call: EtcdCall, refusal: string | undefined): void {
@@ -219,6 +224,16 @@ class WatchStream implements ChannelHandler<WatchRequest> {
     this.#notified.delete(watcher);
     this.#progress.ended(watcher);
   }
+}
+
+/**
+ * These errors pass, but the Go client or jetcd would give their watches up. etcd says "no leader" only on streams that require one,
+ * and `LeaderCheck` ends those.
+ */
+function seemsFinal(thrown: unknown): boolean {
+  const reason = reasonOf(thrown);
+  if (reason === 'OVERLOADED' || reason === 'NO_CHAIN') return true;
+  return toEtcdError(thrown).message === etcdError('noLeader').message;
 }
 
 function startOf(

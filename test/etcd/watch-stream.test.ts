@@ -194,6 +194,18 @@ t.test('compacted changes end a watch, and a server that stops ends the stream',
   t.ok(stream.channel.isClosed, 'the client goes on at another server');
 });
 
+t.test('a watch that cannot begin now gets an error after which clients try again', async (t) => {
+  for (const reason of ['NOT_SERVING', 'NO_CHAIN', 'OVERLOADED', 'DEADLINE'] as const) {
+    const stream = new Stream();
+    const run = () => Promise.reject(new KeychainError(reason, 'not now'));
+    stream.begin = () => ({ ...call, run }) as unknown as EtcdCall;
+    const ends: string[] = [];
+    stream.channel.close = (why) => ends.push(why);
+    await stream.watch(2);
+    t.same(ends, ['etcdserver: request timed out'], reason);
+  }
+});
+
 t.test('R30: progress waits for the events of a watch that began after the request', async (t) => {
   const stream = new Stream();
   await stream.watch();
