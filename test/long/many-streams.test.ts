@@ -3,7 +3,7 @@
  *
  * Each program gets the arguments WATCHES LEASES USER PASSWORD URL…. It keeps its leases alive, holds a lock with the first
  * one, watches the keys app/watched/N, and puts new keys. It prints a line for each thing that happens: `locked KEY`,
- * `renewed LEASE`, `event KEY VERSION`, `put KEY`, and `lost LEASE` or `lost KEY` if a lease or watch has ended for good.
+ * `renewed LEASE`, `event KEY VERSION`, `put KEY`, `error TEXT`, and `lost LEASE` or `lost KEY` if a lease or watch has ended for good.
  */
 import { execFileSync } from 'node:child_process';
 import { cpSync } from 'node:fs';
@@ -62,7 +62,16 @@ async function survivesKills(t: Test, command: readonly string[]): Promise<void>
   };
   const catchesUp = async (): Promise<void> => {
     const [puts, renewals] = [printed('put').length, printed('renewed').length];
-    await program.until('all events', async () => printed('event').length >= expected.length);
+    await program.until('all events', async () => {
+      const events = printed('event');
+      if (events.length >= expected.length) return true;
+      const seen = new Set(events);
+      const missing = expected.filter((event) => !seen.has(event));
+      const errors = [...new Set(printed('error'))].join('; ');
+      throw new Error(
+        `${missing.length} are missing, such as ${missing.slice(0, 5)}; ${printed('lost').length} streams are lost; errors: ${errors}`,
+      );
+    });
     await program.until('a further put', async () => printed('put').length > puts);
     await program.until(
       'a further renewal of each lease',

@@ -32,9 +32,11 @@ public class ManyStreams {
     }
     for (int index = 0; index < watches; index++) {
       String key = "app/watched/" + index;
-      client.getWatchClient().watch(bytes(key), WatchOption.builder().withRevision(1).build(), response ->
-          response.getEvents().forEach(event ->
-              System.out.println("event " + key + " " + event.getKeyValue().getVersion())));
+      client.getWatchClient().watch(bytes(key), WatchOption.builder().withRevision(1).build(),
+          response -> response.getEvents().forEach(event ->
+              System.out.println("event " + key + " " + event.getKeyValue().getVersion())),
+          error -> System.out.println("error of a watch: " + error.getMessage()),
+          () -> System.out.println("lost " + key));
     }
     for (long index = 0; ; index++) {
       String key = "app/put/" + index;
