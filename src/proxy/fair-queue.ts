@@ -168,7 +168,8 @@ export class FairQueue {
     if (lane === undefined) return run(operation);
     const now = this.#options.clock.monotonic();
     const flow = lane.flowOf(connection);
-    flow.beganModestly = flow.isModest(now);
+    // A backlog of large writes waits in the transport for memory, so they arrive here one by one.
+    flow.beganModestly = flow.isModest(now) && (lane.isCheap || !isLarge(operation));
     const isFree = this.#isFree(lane, flow, now);
     if (flow.waiting.length === 0) flow.usedMs = Math.max(flow.usedMs, lane.usedMs);
     if (isFree) lane.usedMs = flow.usedMs;
@@ -205,8 +206,9 @@ export class FairQueue {
   #isFree(lane: Lane, flow: Flow, now: number): boolean {
     if (lane.backlog.size === 0 && this.#hasRoom(lane, now)) return true;
     if (this.#restTicksLeft === 0 || flow.waiting.length > 0 || flow.wasLarge) return false;
-    const isLight = lane.isCheap ? flow.running < lightRunningMax : flow.isModest(now);
-    return isLight && lane.window.hasRoom(now);
+    const isLight = lane.isCheap ? flow.running < lightRunningMax : flow.beganModestly;
+    // The window of gets may have shrunk for the sake of large values.
+    return isLight && lane.window.hasRoom(now, lane === this.#lanes.read ? cheap.min : 0);
   }
 
   #hasRoom(lane: Lane, now: number): boolean {
@@ -298,7 +300,8 @@ export class FairQueue {
       this.#restTicksLeft = isShort
         ? collectionTicks
         : Math.min(restTicksMax, Math.ceil(lateMs / lateMsMax));
-      const { write, costlyRead, costlyWrite } = this.#lanes;
+      const { read, write, costlyRead, costlyWrite } = this.#lanes;
+      if ([...read.backlog].some(({ wasLarge }) => wasLarge)) read.window.minimize(costly.min);
       write.window.minimize(restedWrites);
       costlyRead.window.minimize();
       costlyWrite.window.minimize();
@@ -333,6 +336,11 @@ function mayPass(
 ): boolean {
   if (lane.isCheap) return !wasLarge;
   return wasShort && operation?.$case === 'range' && lane.window.hasRoom(now, passingMax);
+}
+
+function isLarge(operation: Operation): boolean {
+  const size = measure(Operation, operation);
+  return typeof size === 'number' && size > cheapBytesMax;
 }
 
 function isShortRange(result: OperationResult['result']): boolean {

@@ -3,6 +3,8 @@ import { noBytes } from '../../src/base/bytes.js';
 import { askedOf } from '../../src/data/lookup.js';
 import type { Asked } from '../../src/data/operation.js';
 import {
+  GetRequest,
+  GetResponse,
   type Operation,
   type OperationResult,
   RangeRequest,
@@ -230,6 +232,40 @@ t.test('a backlog rests after a long turn, but only beside a modest client', asy
     await clock.pass(1);
     t.ok(running.length > 130, 'and so does the job after three ticks');
   }
+});
+
+t.test('large values rest even if they come alone, and begin again one by one', async (t) => {
+  const { send, running, answer, clock } = bench();
+  const get = askedOf('get', { ...GetRequest.decode(noBytes), key });
+  const value = { ...GetResponse.decode(noBytes), value: Buffer.alloc(1 << 20) };
+  const names = (): string[] => running.map(({ name }) => name);
+  send('reader', get);
+  running.shift()?.end({ $case: 'get', value });
+  send('writer', putOf(1 << 20));
+  await answer();
+  for (let count = 0; count < 2; count += 1) {
+    send('modest', list);
+    await answer();
+    await clock.pass(20);
+  }
+  send('reader', get, 1_000);
+  clock.stall(50 + 25);
+  await clock.pass(0);
+  for (const { end } of running.splice(0)) end({ $case: 'get', value });
+  await settled();
+  send('writer', putOf(1 << 20));
+  send('modest', list);
+  t.same(names(), ['modest']);
+  await answer();
+  await clock.pass(150);
+  t.ok(names().includes('writer'));
+  clock.stall(50 + 25);
+  await clock.pass(0);
+  send('light', get, 3);
+  t.same(names().slice(-3), ['light', 'light', 'light']);
+  running.length = 0;
+  await clock.pass(2 * periodMs);
+  t.same(names(), ['reader']);
 });
 
 t.test('a job does not rest for the first request of its own burst', async (t) => {
