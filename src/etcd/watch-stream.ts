@@ -227,8 +227,8 @@ class WatchStream implements ChannelHandler<WatchRequest> {
 }
 
 /**
- * These errors pass, but the Go client or jetcd would give their watches up. etcd says "no leader" only on streams that require one,
- * and `LeaderCheck` ends those.
+ * These errors are transient, but the Go client or jetcd would not retry after them. etcd says "no leader" only on streams that
+ * require one, and `LeaderCheck` ends those.
  */
 function seemsFinal(thrown: unknown): boolean {
   const reason = reasonOf(thrown);

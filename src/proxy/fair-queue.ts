@@ -168,7 +168,7 @@ export class FairQueue {
     if (lane === undefined) return run(operation);
     const now = this.#options.clock.monotonic();
     const flow = lane.flowOf(connection);
-    // A backlog of large writes waits in the transport for memory, so they arrive here one by one.
+    // Large writes wait in the transport for memory, so they arrive here one by one.
     flow.beganModestly = flow.isModest(now) && (lane.isCheap || !isLarge(operation));
     const isFree = this.#isFree(lane, flow, now);
     if (flow.waiting.length === 0) flow.usedMs = Math.max(flow.usedMs, lane.usedMs);
