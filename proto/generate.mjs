@@ -9,17 +9,11 @@ execFileSync('npx', ['buf', 'generate'], { stdio: 'inherit' });
 
 const root = 'src/gen/';
 const library = 'import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";';
-/** In their order: a function, or the arguments of `replace`. */
+/** The arguments of `replace`, in their order. */
 const rewrites = [
-  withEmptyMessagesInline,
   // What is absent is one array for all: none of its bytes can be changed.
   [/new Uint8Array\(0\)/g, 'noBytes'],
   [/longToNumber\(reader\.(u?int64)\(\)\)/g, 'reader.$1Number()'],
-  // Half of all reads are tags, and most tags have one byte.
-  [
-    /( +)const tag = reader\.uint32\(\);/g,
-    '$1let tag = reader.buf[reader.pos] as number;\n$1if (tag < 0x80) reader.pos += 1;\n$1else tag = reader.uint32();',
-  ],
   [/Buffer\.from\((\w+)\.encode\(value\)\.finish\(\)\)/g, 'encoded($1, value)'],
   // Our writer takes the tag with the value. The items of a packed field have none.
   [/writer\.(\w+)\(v\)/g, 'writer.$1(0, v)'],
@@ -37,7 +31,7 @@ for (const name of readdirSync(root, { recursive: true })) {
   let text = made;
   for (const rewrite of rewrites) {
     const before = text;
-    text = Array.isArray(rewrite) ? text.replace(...rewrite) : rewrite(text);
+    text = text.replace(...rewrite);
     if (text !== before) unmatched.delete(rewrite);
   }
   const writer = text.includes('encoded(') ? 'encoded, MessageWriter' : 'MessageWriter';
@@ -52,20 +46,7 @@ for (const name of readdirSync(root, { recursive: true })) {
   writeFileSync(root + name, text.replace(library, ours.join('\n')));
 }
 for (const rewrite of unmatched)
-  throw new Error(`ts-proto's code has changed: ${rewrite.name ?? rewrite[0]} matches nothing`);
-
-/** A function that makes an empty message for one caller is only more code for V8 to compile. */
-function withEmptyMessagesInline(code) {
-  const literals = new Map();
-  const maker = /function (createBase\w+)\(\): \w+ \{\n {2}return ([\s\S]*?);\n\}\n\n/g;
-  return code
-    .replaceAll(maker, (whole, name, literal) => {
-      if (code.split(`${name}()`).length > 3) return whole;
-      literals.set(name, literal.replaceAll('\n', '\n    '));
-      return '';
-    })
-    .replaceAll(/(createBase\w+)\(\)/g, (call, name) => literals.get(name) ?? call);
-}
+  throw new Error(`ts-proto's code has changed: ${rewrite[0]} matches nothing`);
 
 /** Writes descriptions of .proto files, and of all that they import. */
 function describe(folder, paths) {

@@ -10,7 +10,6 @@ const shortTextMax = 12;
  */
 export class MessageReader {
   #library: BinaryReader | undefined;
-  /** The generated code reads tags of one byte itself. */
   readonly buf: Uint8Array;
   readonly len: number;
   pos = 0;

@@ -1,5 +1,3 @@
-import { smallLimitBytes } from '../../base/memory-bounds.js';
-import { memoryLimitBytes } from '../../base/process-usage.js';
 import { setV8Flags, sizeHeapByWork } from './heap.js';
 
 /* All tuning of V8 at run time. KEYCHAINDB_V8_TUNING=off leaves it out, as for a Node on which it does harm. */
@@ -31,7 +29,4 @@ export function tuneV8(kind: 'command' | 'server'): void {
   if (isHeapTuned) return;
   isHeapTuned = true;
   sizeHeapByWork();
-  // Node's pool of 8 KiB holds three values of Kubernetes, and each new pool is work for the collector. But a request that
-  // waits keeps its whole pool in memory.
-  if (memoryLimitBytes() > smallLimitBytes) Buffer.poolSize = 64 << 10;
 }

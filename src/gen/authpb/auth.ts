@@ -28,6 +28,10 @@ export namespace Permission_Type {
   export type READWRITE = typeof Permission_Type.READWRITE;
 }
 
+function createBaseUserAddOptions(): UserAddOptions {
+  return { noPassword: false };
+}
+
 export const UserAddOptions: MessageFns<UserAddOptions> = {
   encode(message: UserAddOptions, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.noPassword !== false) {
@@ -45,11 +49,9 @@ export const UserAddOptions: MessageFns<UserAddOptions> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { noPassword: false } as any;
+      const message = createBaseUserAddOptions() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -71,6 +73,10 @@ export const UserAddOptions: MessageFns<UserAddOptions> = {
     }
   },
 };
+
+function createBasePermission(): Permission {
+  return { permType: 0, key: noBytes, rangeEnd: noBytes };
+}
 
 export const Permission: MessageFns<Permission> = {
   encode(message: Permission, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -95,11 +101,9 @@ export const Permission: MessageFns<Permission> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { permType: 0, key: noBytes, rangeEnd: noBytes } as any;
+      const message = createBasePermission() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {

@@ -63,6 +63,10 @@ export interface MemberPromoteRequest {
 export interface MemberPromoteResponse {
 }
 
+function createBaseMember(): Member {
+  return { ID: "0", name: "", peerURLs: [], clientURLs: [], isLearner: false };
+}
+
 export const Member: MessageFns<Member> = {
   encode(message: Member, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.ID !== "0") {
@@ -92,11 +96,9 @@ export const Member: MessageFns<Member> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { ID: "0", name: "", peerURLs: [], clientURLs: [], isLearner: false } as any;
+      const message = createBaseMember() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -151,6 +153,10 @@ export const Member: MessageFns<Member> = {
   },
 };
 
+function createBaseMemberListRequest(): MemberListRequest {
+  return { linearizable: false };
+}
+
 export const MemberListRequest: MessageFns<MemberListRequest> = {
   encode(message: MemberListRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.linearizable !== false) {
@@ -168,11 +174,9 @@ export const MemberListRequest: MessageFns<MemberListRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { linearizable: false } as any;
+      const message = createBaseMemberListRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -195,6 +199,10 @@ export const MemberListRequest: MessageFns<MemberListRequest> = {
   },
 };
 
+function createBaseMemberListResponse(): MemberListResponse {
+  return { header: undefined, members: [] };
+}
+
 export const MemberListResponse: MessageFns<MemberListResponse> = {
   encode(message: MemberListResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -215,11 +223,9 @@ export const MemberListResponse: MessageFns<MemberListResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { header: undefined, members: [] } as any;
+      const message = createBaseMemberListResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -250,6 +256,10 @@ export const MemberListResponse: MessageFns<MemberListResponse> = {
   },
 };
 
+function createBaseMemberRemoveRequest(): MemberRemoveRequest {
+  return { ID: "0" };
+}
+
 export const MemberRemoveRequest: MessageFns<MemberRemoveRequest> = {
   encode(message: MemberRemoveRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.ID !== "0") {
@@ -267,11 +277,9 @@ export const MemberRemoveRequest: MessageFns<MemberRemoveRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { ID: "0" } as any;
+      const message = createBaseMemberRemoveRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -294,6 +302,10 @@ export const MemberRemoveRequest: MessageFns<MemberRemoveRequest> = {
   },
 };
 
+function createBaseMemberRemoveResponse(): MemberRemoveResponse {
+  return { header: undefined, members: [] };
+}
+
 export const MemberRemoveResponse: MessageFns<MemberRemoveResponse> = {
   encode(message: MemberRemoveResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -314,11 +326,9 @@ export const MemberRemoveResponse: MessageFns<MemberRemoveResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { header: undefined, members: [] } as any;
+      const message = createBaseMemberRemoveResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -349,6 +359,10 @@ export const MemberRemoveResponse: MessageFns<MemberRemoveResponse> = {
   },
 };
 
+function createBaseMemberAddRequest(): MemberAddRequest {
+  return {};
+}
+
 export const MemberAddRequest: MessageFns<MemberAddRequest> = {
   encode(_: MemberAddRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -363,11 +377,9 @@ export const MemberAddRequest: MessageFns<MemberAddRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBaseMemberAddRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -381,6 +393,10 @@ export const MemberAddRequest: MessageFns<MemberAddRequest> = {
     }
   },
 };
+
+function createBaseMemberAddResponse(): MemberAddResponse {
+  return {};
+}
 
 export const MemberAddResponse: MessageFns<MemberAddResponse> = {
   encode(_: MemberAddResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -396,11 +412,9 @@ export const MemberAddResponse: MessageFns<MemberAddResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBaseMemberAddResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -414,6 +428,10 @@ export const MemberAddResponse: MessageFns<MemberAddResponse> = {
     }
   },
 };
+
+function createBaseMemberUpdateRequest(): MemberUpdateRequest {
+  return {};
+}
 
 export const MemberUpdateRequest: MessageFns<MemberUpdateRequest> = {
   encode(_: MemberUpdateRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -429,11 +447,9 @@ export const MemberUpdateRequest: MessageFns<MemberUpdateRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBaseMemberUpdateRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -447,6 +463,10 @@ export const MemberUpdateRequest: MessageFns<MemberUpdateRequest> = {
     }
   },
 };
+
+function createBaseMemberUpdateResponse(): MemberUpdateResponse {
+  return {};
+}
 
 export const MemberUpdateResponse: MessageFns<MemberUpdateResponse> = {
   encode(_: MemberUpdateResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -462,11 +482,9 @@ export const MemberUpdateResponse: MessageFns<MemberUpdateResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBaseMemberUpdateResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -480,6 +498,10 @@ export const MemberUpdateResponse: MessageFns<MemberUpdateResponse> = {
     }
   },
 };
+
+function createBaseMemberPromoteRequest(): MemberPromoteRequest {
+  return {};
+}
 
 export const MemberPromoteRequest: MessageFns<MemberPromoteRequest> = {
   encode(_: MemberPromoteRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -495,11 +517,9 @@ export const MemberPromoteRequest: MessageFns<MemberPromoteRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBaseMemberPromoteRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -513,6 +533,10 @@ export const MemberPromoteRequest: MessageFns<MemberPromoteRequest> = {
     }
   },
 };
+
+function createBaseMemberPromoteResponse(): MemberPromoteResponse {
+  return {};
+}
 
 export const MemberPromoteResponse: MessageFns<MemberPromoteResponse> = {
   encode(_: MemberPromoteResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -528,11 +552,9 @@ export const MemberPromoteResponse: MessageFns<MemberPromoteResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBaseMemberPromoteResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {

@@ -13,6 +13,10 @@ export interface ResponseHeader {
   readonly raftTerm: number;
 }
 
+function createBaseResponseHeader(): ResponseHeader {
+  return { clusterId: "0", memberId: "0", revision: 0, raftTerm: 0 };
+}
+
 export const ResponseHeader: MessageFns<ResponseHeader> = {
   encode(message: ResponseHeader, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.clusterId !== "0") {
@@ -39,11 +43,9 @@ export const ResponseHeader: MessageFns<ResponseHeader> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { clusterId: "0", memberId: "0", revision: 0, raftTerm: 0 } as any;
+      const message = createBaseResponseHeader() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {

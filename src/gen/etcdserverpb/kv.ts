@@ -176,6 +176,24 @@ export interface CompactionResponse {
   readonly header: ResponseHeader | undefined;
 }
 
+function createBaseRangeRequest(): RangeRequest {
+  return {
+    key: noBytes,
+    rangeEnd: noBytes,
+    limit: 0,
+    revision: 0,
+    sortOrder: 0,
+    sortTarget: 0,
+    serializable: false,
+    keysOnly: false,
+    countOnly: false,
+    minModRevision: 0,
+    maxModRevision: 0,
+    minCreateRevision: 0,
+    maxCreateRevision: 0,
+  };
+}
+
 export const RangeRequest: MessageFns<RangeRequest> = {
   encode(message: RangeRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
@@ -229,25 +247,9 @@ export const RangeRequest: MessageFns<RangeRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {
-        key: noBytes,
-        rangeEnd: noBytes,
-        limit: 0,
-        revision: 0,
-        sortOrder: 0,
-        sortTarget: 0,
-        serializable: false,
-        keysOnly: false,
-        countOnly: false,
-        minModRevision: 0,
-        maxModRevision: 0,
-        minCreateRevision: 0,
-        maxCreateRevision: 0,
-      } as any;
+      const message = createBaseRangeRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -366,6 +368,10 @@ export const RangeRequest: MessageFns<RangeRequest> = {
   },
 };
 
+function createBaseRangeResponse(): RangeResponse {
+  return { header: undefined, kvs: [], more: false, count: 0 };
+}
+
 export const RangeResponse: MessageFns<RangeResponse> = {
   encode(message: RangeResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -392,11 +398,9 @@ export const RangeResponse: MessageFns<RangeResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { header: undefined, kvs: [], more: false, count: 0 } as any;
+      const message = createBaseRangeResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -443,6 +447,10 @@ export const RangeResponse: MessageFns<RangeResponse> = {
   },
 };
 
+function createBaseRangeStreamResponse(): RangeStreamResponse {
+  return { rangeResponse: undefined };
+}
+
 export const RangeStreamResponse: MessageFns<RangeStreamResponse> = {
   encode(message: RangeStreamResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.rangeResponse !== undefined) {
@@ -460,11 +468,9 @@ export const RangeStreamResponse: MessageFns<RangeStreamResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { rangeResponse: undefined } as any;
+      const message = createBaseRangeStreamResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -486,6 +492,17 @@ export const RangeStreamResponse: MessageFns<RangeStreamResponse> = {
     }
   },
 };
+
+function createBasePutRequest(): PutRequest {
+  return {
+    key: noBytes,
+    value: noBytes,
+    lease: "0",
+    prevKv: false,
+    ignoreValue: false,
+    ignoreLease: false,
+  };
+}
 
 export const PutRequest: MessageFns<PutRequest> = {
   encode(message: PutRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -519,18 +536,9 @@ export const PutRequest: MessageFns<PutRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {
-        key: noBytes,
-        value: noBytes,
-        lease: "0",
-        prevKv: false,
-        ignoreValue: false,
-        ignoreLease: false,
-      } as any;
+      const message = createBasePutRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -593,6 +601,10 @@ export const PutRequest: MessageFns<PutRequest> = {
   },
 };
 
+function createBasePutResponse(): PutResponse {
+  return { header: undefined, prevKv: undefined };
+}
+
 export const PutResponse: MessageFns<PutResponse> = {
   encode(message: PutResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -613,11 +625,9 @@ export const PutResponse: MessageFns<PutResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { header: undefined, prevKv: undefined } as any;
+      const message = createBasePutResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -648,6 +658,10 @@ export const PutResponse: MessageFns<PutResponse> = {
   },
 };
 
+function createBaseDeleteRangeRequest(): DeleteRangeRequest {
+  return { key: noBytes, rangeEnd: noBytes, prevKv: false };
+}
+
 export const DeleteRangeRequest: MessageFns<DeleteRangeRequest> = {
   encode(message: DeleteRangeRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
@@ -671,11 +685,9 @@ export const DeleteRangeRequest: MessageFns<DeleteRangeRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { key: noBytes, rangeEnd: noBytes, prevKv: false } as any;
+      const message = createBaseDeleteRangeRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -714,6 +726,10 @@ export const DeleteRangeRequest: MessageFns<DeleteRangeRequest> = {
   },
 };
 
+function createBaseDeleteRangeResponse(): DeleteRangeResponse {
+  return { header: undefined, deleted: 0, prevKvs: [] };
+}
+
 export const DeleteRangeResponse: MessageFns<DeleteRangeResponse> = {
   encode(message: DeleteRangeResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -737,11 +753,9 @@ export const DeleteRangeResponse: MessageFns<DeleteRangeResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { header: undefined, deleted: 0, prevKvs: [] } as any;
+      const message = createBaseDeleteRangeResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -780,6 +794,10 @@ export const DeleteRangeResponse: MessageFns<DeleteRangeResponse> = {
   },
 };
 
+function createBaseRequestOp(): RequestOp {
+  return { request: undefined };
+}
+
 export const RequestOp: MessageFns<RequestOp> = {
   encode(message: RequestOp, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     switch (message.request?.$case) {
@@ -808,11 +826,9 @@ export const RequestOp: MessageFns<RequestOp> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { request: undefined } as any;
+      const message = createBaseRequestOp() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -862,6 +878,10 @@ export const RequestOp: MessageFns<RequestOp> = {
   },
 };
 
+function createBaseResponseOp(): ResponseOp {
+  return { response: undefined };
+}
+
 export const ResponseOp: MessageFns<ResponseOp> = {
   encode(message: ResponseOp, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     switch (message.response?.$case) {
@@ -890,11 +910,9 @@ export const ResponseOp: MessageFns<ResponseOp> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { response: undefined } as any;
+      const message = createBaseResponseOp() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -944,6 +962,10 @@ export const ResponseOp: MessageFns<ResponseOp> = {
   },
 };
 
+function createBaseCompare(): Compare {
+  return { result: 0, target: 0, key: noBytes, targetUnion: undefined, rangeEnd: noBytes };
+}
+
 export const Compare: MessageFns<Compare> = {
   encode(message: Compare, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.result !== 0) {
@@ -987,11 +1009,9 @@ export const Compare: MessageFns<Compare> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { result: 0, target: 0, key: noBytes, targetUnion: undefined, rangeEnd: noBytes } as any;
+      const message = createBaseCompare() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1078,6 +1098,10 @@ export const Compare: MessageFns<Compare> = {
   },
 };
 
+function createBaseTxnRequest(): TxnRequest {
+  return { compare: [], success: [], failure: [] };
+}
+
 export const TxnRequest: MessageFns<TxnRequest> = {
   encode(message: TxnRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.compare) {
@@ -1101,11 +1125,9 @@ export const TxnRequest: MessageFns<TxnRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { compare: [], success: [], failure: [] } as any;
+      const message = createBaseTxnRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1144,6 +1166,10 @@ export const TxnRequest: MessageFns<TxnRequest> = {
   },
 };
 
+function createBaseTxnResponse(): TxnResponse {
+  return { header: undefined, succeeded: false, responses: [] };
+}
+
 export const TxnResponse: MessageFns<TxnResponse> = {
   encode(message: TxnResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -1167,11 +1193,9 @@ export const TxnResponse: MessageFns<TxnResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { header: undefined, succeeded: false, responses: [] } as any;
+      const message = createBaseTxnResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1210,6 +1234,10 @@ export const TxnResponse: MessageFns<TxnResponse> = {
   },
 };
 
+function createBaseCompactionRequest(): CompactionRequest {
+  return { revision: 0, physical: false };
+}
+
 export const CompactionRequest: MessageFns<CompactionRequest> = {
   encode(message: CompactionRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revision !== 0) {
@@ -1230,11 +1258,9 @@ export const CompactionRequest: MessageFns<CompactionRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { revision: 0, physical: false } as any;
+      const message = createBaseCompactionRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1265,6 +1291,10 @@ export const CompactionRequest: MessageFns<CompactionRequest> = {
   },
 };
 
+function createBaseCompactionResponse(): CompactionResponse {
+  return { header: undefined };
+}
+
 export const CompactionResponse: MessageFns<CompactionResponse> = {
   encode(message: CompactionResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -1282,11 +1312,9 @@ export const CompactionResponse: MessageFns<CompactionResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { header: undefined } as any;
+      const message = createBaseCompactionResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {

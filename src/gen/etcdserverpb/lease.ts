@@ -76,6 +76,10 @@ export interface LeaseLeasesResponse {
   readonly leases: readonly LeaseStatus[];
 }
 
+function createBaseLeaseGrantRequest(): LeaseGrantRequest {
+  return { TTL: 0, ID: "0" };
+}
+
 export const LeaseGrantRequest: MessageFns<LeaseGrantRequest> = {
   encode(message: LeaseGrantRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.TTL !== 0) {
@@ -96,11 +100,9 @@ export const LeaseGrantRequest: MessageFns<LeaseGrantRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { TTL: 0, ID: "0" } as any;
+      const message = createBaseLeaseGrantRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -131,6 +133,10 @@ export const LeaseGrantRequest: MessageFns<LeaseGrantRequest> = {
   },
 };
 
+function createBaseLeaseGrantResponse(): LeaseGrantResponse {
+  return { header: undefined, ID: "0", TTL: 0, error: "" };
+}
+
 export const LeaseGrantResponse: MessageFns<LeaseGrantResponse> = {
   encode(message: LeaseGrantResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -157,11 +163,9 @@ export const LeaseGrantResponse: MessageFns<LeaseGrantResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { header: undefined, ID: "0", TTL: 0, error: "" } as any;
+      const message = createBaseLeaseGrantResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -208,6 +212,10 @@ export const LeaseGrantResponse: MessageFns<LeaseGrantResponse> = {
   },
 };
 
+function createBaseLeaseRevokeRequest(): LeaseRevokeRequest {
+  return { ID: "0" };
+}
+
 export const LeaseRevokeRequest: MessageFns<LeaseRevokeRequest> = {
   encode(message: LeaseRevokeRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.ID !== "0") {
@@ -225,11 +233,9 @@ export const LeaseRevokeRequest: MessageFns<LeaseRevokeRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { ID: "0" } as any;
+      const message = createBaseLeaseRevokeRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -252,6 +258,10 @@ export const LeaseRevokeRequest: MessageFns<LeaseRevokeRequest> = {
   },
 };
 
+function createBaseLeaseRevokeResponse(): LeaseRevokeResponse {
+  return { header: undefined };
+}
+
 export const LeaseRevokeResponse: MessageFns<LeaseRevokeResponse> = {
   encode(message: LeaseRevokeResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -269,11 +279,9 @@ export const LeaseRevokeResponse: MessageFns<LeaseRevokeResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { header: undefined } as any;
+      const message = createBaseLeaseRevokeResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -296,6 +304,10 @@ export const LeaseRevokeResponse: MessageFns<LeaseRevokeResponse> = {
   },
 };
 
+function createBaseLeaseKeepAliveRequest(): LeaseKeepAliveRequest {
+  return { ID: "0" };
+}
+
 export const LeaseKeepAliveRequest: MessageFns<LeaseKeepAliveRequest> = {
   encode(message: LeaseKeepAliveRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.ID !== "0") {
@@ -313,11 +325,9 @@ export const LeaseKeepAliveRequest: MessageFns<LeaseKeepAliveRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { ID: "0" } as any;
+      const message = createBaseLeaseKeepAliveRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -339,6 +349,10 @@ export const LeaseKeepAliveRequest: MessageFns<LeaseKeepAliveRequest> = {
     }
   },
 };
+
+function createBaseLeaseKeepAliveResponse(): LeaseKeepAliveResponse {
+  return { header: undefined, ID: "0", TTL: 0 };
+}
 
 export const LeaseKeepAliveResponse: MessageFns<LeaseKeepAliveResponse> = {
   encode(message: LeaseKeepAliveResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -363,11 +377,9 @@ export const LeaseKeepAliveResponse: MessageFns<LeaseKeepAliveResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { header: undefined, ID: "0", TTL: 0 } as any;
+      const message = createBaseLeaseKeepAliveResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -406,6 +418,10 @@ export const LeaseKeepAliveResponse: MessageFns<LeaseKeepAliveResponse> = {
   },
 };
 
+function createBaseLeaseTimeToLiveRequest(): LeaseTimeToLiveRequest {
+  return { ID: "0", keys: false };
+}
+
 export const LeaseTimeToLiveRequest: MessageFns<LeaseTimeToLiveRequest> = {
   encode(message: LeaseTimeToLiveRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.ID !== "0") {
@@ -426,11 +442,9 @@ export const LeaseTimeToLiveRequest: MessageFns<LeaseTimeToLiveRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { ID: "0", keys: false } as any;
+      const message = createBaseLeaseTimeToLiveRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -461,6 +475,10 @@ export const LeaseTimeToLiveRequest: MessageFns<LeaseTimeToLiveRequest> = {
   },
 };
 
+function createBaseLeaseTimeToLiveResponse(): LeaseTimeToLiveResponse {
+  return { header: undefined, ID: "0", TTL: 0, grantedTTL: 0, keys: [] };
+}
+
 export const LeaseTimeToLiveResponse: MessageFns<LeaseTimeToLiveResponse> = {
   encode(message: LeaseTimeToLiveResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -490,11 +508,9 @@ export const LeaseTimeToLiveResponse: MessageFns<LeaseTimeToLiveResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { header: undefined, ID: "0", TTL: 0, grantedTTL: 0, keys: [] } as any;
+      const message = createBaseLeaseTimeToLiveResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -549,6 +565,10 @@ export const LeaseTimeToLiveResponse: MessageFns<LeaseTimeToLiveResponse> = {
   },
 };
 
+function createBaseLeaseLeasesRequest(): LeaseLeasesRequest {
+  return {};
+}
+
 export const LeaseLeasesRequest: MessageFns<LeaseLeasesRequest> = {
   encode(_: LeaseLeasesRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -563,11 +583,9 @@ export const LeaseLeasesRequest: MessageFns<LeaseLeasesRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBaseLeaseLeasesRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -581,6 +599,10 @@ export const LeaseLeasesRequest: MessageFns<LeaseLeasesRequest> = {
     }
   },
 };
+
+function createBaseLeaseStatus(): LeaseStatus {
+  return { ID: "0" };
+}
 
 export const LeaseStatus: MessageFns<LeaseStatus> = {
   encode(message: LeaseStatus, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -599,11 +621,9 @@ export const LeaseStatus: MessageFns<LeaseStatus> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { ID: "0" } as any;
+      const message = createBaseLeaseStatus() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -626,6 +646,10 @@ export const LeaseStatus: MessageFns<LeaseStatus> = {
   },
 };
 
+function createBaseLeaseLeasesResponse(): LeaseLeasesResponse {
+  return { header: undefined, leases: [] };
+}
+
 export const LeaseLeasesResponse: MessageFns<LeaseLeasesResponse> = {
   encode(message: LeaseLeasesResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -646,11 +670,9 @@ export const LeaseLeasesResponse: MessageFns<LeaseLeasesResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { header: undefined, leases: [] } as any;
+      const message = createBaseLeaseLeasesResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {

@@ -134,6 +134,10 @@ export interface DowngradeRequest {
 export interface DowngradeResponse {
 }
 
+function createBaseAlarmRequest(): AlarmRequest {
+  return { action: 0, memberID: "0", alarm: 0 };
+}
+
 export const AlarmRequest: MessageFns<AlarmRequest> = {
   encode(message: AlarmRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.action !== 0) {
@@ -157,11 +161,9 @@ export const AlarmRequest: MessageFns<AlarmRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { action: 0, memberID: "0", alarm: 0 } as any;
+      const message = createBaseAlarmRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -200,6 +202,10 @@ export const AlarmRequest: MessageFns<AlarmRequest> = {
   },
 };
 
+function createBaseAlarmMember(): AlarmMember {
+  return { memberID: "0", alarm: 0 };
+}
+
 export const AlarmMember: MessageFns<AlarmMember> = {
   encode(message: AlarmMember, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.memberID !== "0") {
@@ -220,11 +226,9 @@ export const AlarmMember: MessageFns<AlarmMember> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { memberID: "0", alarm: 0 } as any;
+      const message = createBaseAlarmMember() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -255,6 +259,10 @@ export const AlarmMember: MessageFns<AlarmMember> = {
   },
 };
 
+function createBaseAlarmResponse(): AlarmResponse {
+  return { header: undefined, alarms: [] };
+}
+
 export const AlarmResponse: MessageFns<AlarmResponse> = {
   encode(message: AlarmResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -275,11 +283,9 @@ export const AlarmResponse: MessageFns<AlarmResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { header: undefined, alarms: [] } as any;
+      const message = createBaseAlarmResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -310,6 +316,10 @@ export const AlarmResponse: MessageFns<AlarmResponse> = {
   },
 };
 
+function createBaseStatusRequest(): StatusRequest {
+  return {};
+}
+
 export const StatusRequest: MessageFns<StatusRequest> = {
   encode(_: StatusRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -324,11 +334,9 @@ export const StatusRequest: MessageFns<StatusRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBaseStatusRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -342,6 +350,24 @@ export const StatusRequest: MessageFns<StatusRequest> = {
     }
   },
 };
+
+function createBaseStatusResponse(): StatusResponse {
+  return {
+    header: undefined,
+    version: "",
+    dbSize: 0,
+    leader: "0",
+    raftIndex: 0,
+    raftTerm: 0,
+    raftAppliedIndex: 0,
+    errors: [],
+    dbSizeInUse: 0,
+    isLearner: false,
+    storageVersion: "",
+    dbSizeQuota: 0,
+    downgradeInfo: undefined,
+  };
+}
 
 export const StatusResponse: MessageFns<StatusResponse> = {
   encode(message: StatusResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -396,25 +422,9 @@ export const StatusResponse: MessageFns<StatusResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {
-        header: undefined,
-        version: "",
-        dbSize: 0,
-        leader: "0",
-        raftIndex: 0,
-        raftTerm: 0,
-        raftAppliedIndex: 0,
-        errors: [],
-        dbSizeInUse: 0,
-        isLearner: false,
-        storageVersion: "",
-        dbSizeQuota: 0,
-        downgradeInfo: undefined,
-      } as any;
+      const message = createBaseStatusResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -533,6 +543,10 @@ export const StatusResponse: MessageFns<StatusResponse> = {
   },
 };
 
+function createBaseDowngradeInfo(): DowngradeInfo {
+  return { enabled: false, targetVersion: "" };
+}
+
 export const DowngradeInfo: MessageFns<DowngradeInfo> = {
   encode(message: DowngradeInfo, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.enabled !== false) {
@@ -553,11 +567,9 @@ export const DowngradeInfo: MessageFns<DowngradeInfo> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { enabled: false, targetVersion: "" } as any;
+      const message = createBaseDowngradeInfo() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -588,6 +600,10 @@ export const DowngradeInfo: MessageFns<DowngradeInfo> = {
   },
 };
 
+function createBaseDefragmentRequest(): DefragmentRequest {
+  return {};
+}
+
 export const DefragmentRequest: MessageFns<DefragmentRequest> = {
   encode(_: DefragmentRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -602,11 +618,9 @@ export const DefragmentRequest: MessageFns<DefragmentRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBaseDefragmentRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -620,6 +634,10 @@ export const DefragmentRequest: MessageFns<DefragmentRequest> = {
     }
   },
 };
+
+function createBaseDefragmentResponse(): DefragmentResponse {
+  return { header: undefined };
+}
 
 export const DefragmentResponse: MessageFns<DefragmentResponse> = {
   encode(message: DefragmentResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -638,11 +656,9 @@ export const DefragmentResponse: MessageFns<DefragmentResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { header: undefined } as any;
+      const message = createBaseDefragmentResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -665,6 +681,10 @@ export const DefragmentResponse: MessageFns<DefragmentResponse> = {
   },
 };
 
+function createBaseHashRequest(): HashRequest {
+  return {};
+}
+
 export const HashRequest: MessageFns<HashRequest> = {
   encode(_: HashRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -679,11 +699,9 @@ export const HashRequest: MessageFns<HashRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBaseHashRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -697,6 +715,10 @@ export const HashRequest: MessageFns<HashRequest> = {
     }
   },
 };
+
+function createBaseHashResponse(): HashResponse {
+  return { header: undefined, hash: 0 };
+}
 
 export const HashResponse: MessageFns<HashResponse> = {
   encode(message: HashResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -718,11 +740,9 @@ export const HashResponse: MessageFns<HashResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { header: undefined, hash: 0 } as any;
+      const message = createBaseHashResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -753,6 +773,10 @@ export const HashResponse: MessageFns<HashResponse> = {
   },
 };
 
+function createBaseHashKVRequest(): HashKVRequest {
+  return { revision: 0 };
+}
+
 export const HashKVRequest: MessageFns<HashKVRequest> = {
   encode(message: HashKVRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revision !== 0) {
@@ -770,11 +794,9 @@ export const HashKVRequest: MessageFns<HashKVRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { revision: 0 } as any;
+      const message = createBaseHashKVRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -796,6 +818,10 @@ export const HashKVRequest: MessageFns<HashKVRequest> = {
     }
   },
 };
+
+function createBaseHashKVResponse(): HashKVResponse {
+  return { header: undefined, hash: 0, compactRevision: 0, hashRevision: 0 };
+}
 
 export const HashKVResponse: MessageFns<HashKVResponse> = {
   encode(message: HashKVResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -823,11 +849,9 @@ export const HashKVResponse: MessageFns<HashKVResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { header: undefined, hash: 0, compactRevision: 0, hashRevision: 0 } as any;
+      const message = createBaseHashKVResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -874,6 +898,10 @@ export const HashKVResponse: MessageFns<HashKVResponse> = {
   },
 };
 
+function createBaseMoveLeaderRequest(): MoveLeaderRequest {
+  return { targetID: "0" };
+}
+
 export const MoveLeaderRequest: MessageFns<MoveLeaderRequest> = {
   encode(message: MoveLeaderRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.targetID !== "0") {
@@ -891,11 +919,9 @@ export const MoveLeaderRequest: MessageFns<MoveLeaderRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { targetID: "0" } as any;
+      const message = createBaseMoveLeaderRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -918,6 +944,10 @@ export const MoveLeaderRequest: MessageFns<MoveLeaderRequest> = {
   },
 };
 
+function createBaseMoveLeaderResponse(): MoveLeaderResponse {
+  return { header: undefined };
+}
+
 export const MoveLeaderResponse: MessageFns<MoveLeaderResponse> = {
   encode(message: MoveLeaderResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -935,11 +965,9 @@ export const MoveLeaderResponse: MessageFns<MoveLeaderResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { header: undefined } as any;
+      const message = createBaseMoveLeaderResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -962,6 +990,10 @@ export const MoveLeaderResponse: MessageFns<MoveLeaderResponse> = {
   },
 };
 
+function createBaseSnapshotRequest(): SnapshotRequest {
+  return {};
+}
+
 export const SnapshotRequest: MessageFns<SnapshotRequest> = {
   encode(_: SnapshotRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -976,11 +1008,9 @@ export const SnapshotRequest: MessageFns<SnapshotRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBaseSnapshotRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -994,6 +1024,10 @@ export const SnapshotRequest: MessageFns<SnapshotRequest> = {
     }
   },
 };
+
+function createBaseSnapshotResponse(): SnapshotResponse {
+  return { header: undefined, remainingBytes: 0, blob: noBytes, version: "" };
+}
 
 export const SnapshotResponse: MessageFns<SnapshotResponse> = {
   encode(message: SnapshotResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1021,11 +1055,9 @@ export const SnapshotResponse: MessageFns<SnapshotResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { header: undefined, remainingBytes: 0, blob: noBytes, version: "" } as any;
+      const message = createBaseSnapshotResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1072,6 +1104,10 @@ export const SnapshotResponse: MessageFns<SnapshotResponse> = {
   },
 };
 
+function createBaseDowngradeRequest(): DowngradeRequest {
+  return {};
+}
+
 export const DowngradeRequest: MessageFns<DowngradeRequest> = {
   encode(_: DowngradeRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -1086,11 +1122,9 @@ export const DowngradeRequest: MessageFns<DowngradeRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBaseDowngradeRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -1104,6 +1138,10 @@ export const DowngradeRequest: MessageFns<DowngradeRequest> = {
     }
   },
 };
+
+function createBaseDowngradeResponse(): DowngradeResponse {
+  return {};
+}
 
 export const DowngradeResponse: MessageFns<DowngradeResponse> = {
   encode(_: DowngradeResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1119,11 +1157,9 @@ export const DowngradeResponse: MessageFns<DowngradeResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBaseDowngradeResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {

@@ -67,6 +67,10 @@ export interface WatchResponse {
   readonly events: readonly Event[];
 }
 
+function createBaseWatchRequest(): WatchRequest {
+  return { requestUnion: undefined };
+}
+
 export const WatchRequest: MessageFns<WatchRequest> = {
   encode(message: WatchRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     switch (message.requestUnion?.$case) {
@@ -92,11 +96,9 @@ export const WatchRequest: MessageFns<WatchRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { requestUnion: undefined } as any;
+      const message = createBaseWatchRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -144,6 +146,19 @@ export const WatchRequest: MessageFns<WatchRequest> = {
   },
 };
 
+function createBaseWatchCreateRequest(): WatchCreateRequest {
+  return {
+    key: noBytes,
+    rangeEnd: noBytes,
+    startRevision: 0,
+    progressNotify: false,
+    filters: [],
+    prevKv: false,
+    watchId: "0",
+    fragment: false,
+  };
+}
+
 export const WatchCreateRequest: MessageFns<WatchCreateRequest> = {
   encode(message: WatchCreateRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
@@ -186,20 +201,9 @@ export const WatchCreateRequest: MessageFns<WatchCreateRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {
-        key: noBytes,
-        rangeEnd: noBytes,
-        startRevision: 0,
-        progressNotify: false,
-        filters: [],
-        prevKv: false,
-        watchId: "0",
-        fragment: false,
-      } as any;
+      const message = createBaseWatchCreateRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -288,6 +292,10 @@ export const WatchCreateRequest: MessageFns<WatchCreateRequest> = {
   },
 };
 
+function createBaseWatchCancelRequest(): WatchCancelRequest {
+  return { watchId: "0" };
+}
+
 export const WatchCancelRequest: MessageFns<WatchCancelRequest> = {
   encode(message: WatchCancelRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.watchId !== "0") {
@@ -305,11 +313,9 @@ export const WatchCancelRequest: MessageFns<WatchCancelRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { watchId: "0" } as any;
+      const message = createBaseWatchCancelRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -332,6 +338,10 @@ export const WatchCancelRequest: MessageFns<WatchCancelRequest> = {
   },
 };
 
+function createBaseWatchProgressRequest(): WatchProgressRequest {
+  return {};
+}
+
 export const WatchProgressRequest: MessageFns<WatchProgressRequest> = {
   encode(_: WatchProgressRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -346,11 +356,9 @@ export const WatchProgressRequest: MessageFns<WatchProgressRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBaseWatchProgressRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -364,6 +372,19 @@ export const WatchProgressRequest: MessageFns<WatchProgressRequest> = {
     }
   },
 };
+
+function createBaseWatchResponse(): WatchResponse {
+  return {
+    header: undefined,
+    watchId: "0",
+    created: false,
+    canceled: false,
+    compactRevision: 0,
+    cancelReason: "",
+    fragment: false,
+    events: [],
+  };
+}
 
 export const WatchResponse: MessageFns<WatchResponse> = {
   encode(message: WatchResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -403,20 +424,9 @@ export const WatchResponse: MessageFns<WatchResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {
-        header: undefined,
-        watchId: "0",
-        created: false,
-        canceled: false,
-        compactRevision: 0,
-        cancelReason: "",
-        fragment: false,
-        events: [],
-      } as any;
+      const message = createBaseWatchResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {

@@ -26,6 +26,10 @@ export interface Role {
   readonly permissions: readonly Permission[];
 }
 
+function createBaseLease(): Lease {
+  return { id: "0", ttlSeconds: 0 };
+}
+
 export const Lease: MessageFns<Lease> = {
   encode(message: Lease, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "0") {
@@ -46,11 +50,9 @@ export const Lease: MessageFns<Lease> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { id: "0", ttlSeconds: 0 } as any;
+      const message = createBaseLease() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -81,6 +83,10 @@ export const Lease: MessageFns<Lease> = {
   },
 };
 
+function createBaseUser(): User {
+  return { name: "", password: "", roles: [] };
+}
+
 export const User: MessageFns<User> = {
   encode(message: User, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
@@ -104,11 +110,9 @@ export const User: MessageFns<User> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { name: "", password: "", roles: [] } as any;
+      const message = createBaseUser() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -147,6 +151,10 @@ export const User: MessageFns<User> = {
   },
 };
 
+function createBaseRole(): Role {
+  return { name: "", permissions: [] };
+}
+
 export const Role: MessageFns<Role> = {
   encode(message: Role, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
@@ -167,11 +175,9 @@ export const Role: MessageFns<Role> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { name: "", permissions: [] } as any;
+      const message = createBaseRole() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {

@@ -32,6 +32,17 @@ export namespace Event_EventType {
   export type DELETE = typeof Event_EventType.DELETE;
 }
 
+function createBaseKeyValue(): KeyValue {
+  return {
+    key: noBytes,
+    createRevision: 0,
+    modRevision: 0,
+    version: 0,
+    value: noBytes,
+    lease: "0",
+  };
+}
+
 export const KeyValue: MessageFns<KeyValue> = {
   encode(message: KeyValue, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
@@ -64,18 +75,9 @@ export const KeyValue: MessageFns<KeyValue> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {
-        key: noBytes,
-        createRevision: 0,
-        modRevision: 0,
-        version: 0,
-        value: noBytes,
-        lease: "0",
-      } as any;
+      const message = createBaseKeyValue() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -138,6 +140,10 @@ export const KeyValue: MessageFns<KeyValue> = {
   },
 };
 
+function createBaseEvent(): Event {
+  return { type: 0, kv: undefined, prevKv: undefined };
+}
+
 export const Event: MessageFns<Event> = {
   encode(message: Event, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.type !== 0) {
@@ -161,11 +167,9 @@ export const Event: MessageFns<Event> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { type: 0, kv: undefined, prevKv: undefined } as any;
+      const message = createBaseEvent() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {

@@ -69,6 +69,10 @@ export interface ResignResponse {
   readonly header: ResponseHeader | undefined;
 }
 
+function createBaseCampaignRequest(): CampaignRequest {
+  return { name: noBytes, lease: "0", value: noBytes };
+}
+
 export const CampaignRequest: MessageFns<CampaignRequest> = {
   encode(message: CampaignRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name.length !== 0) {
@@ -92,11 +96,9 @@ export const CampaignRequest: MessageFns<CampaignRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { name: noBytes, lease: "0", value: noBytes } as any;
+      const message = createBaseCampaignRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -135,6 +137,10 @@ export const CampaignRequest: MessageFns<CampaignRequest> = {
   },
 };
 
+function createBaseCampaignResponse(): CampaignResponse {
+  return { header: undefined, leader: undefined };
+}
+
 export const CampaignResponse: MessageFns<CampaignResponse> = {
   encode(message: CampaignResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -155,11 +161,9 @@ export const CampaignResponse: MessageFns<CampaignResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { header: undefined, leader: undefined } as any;
+      const message = createBaseCampaignResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -190,6 +194,10 @@ export const CampaignResponse: MessageFns<CampaignResponse> = {
   },
 };
 
+function createBaseLeaderKey(): LeaderKey {
+  return { name: noBytes, key: noBytes, rev: 0, lease: "0" };
+}
+
 export const LeaderKey: MessageFns<LeaderKey> = {
   encode(message: LeaderKey, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name.length !== 0) {
@@ -216,11 +224,9 @@ export const LeaderKey: MessageFns<LeaderKey> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { name: noBytes, key: noBytes, rev: 0, lease: "0" } as any;
+      const message = createBaseLeaderKey() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -267,6 +273,10 @@ export const LeaderKey: MessageFns<LeaderKey> = {
   },
 };
 
+function createBaseProclaimRequest(): ProclaimRequest {
+  return { leader: undefined, value: noBytes };
+}
+
 export const ProclaimRequest: MessageFns<ProclaimRequest> = {
   encode(message: ProclaimRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.leader !== undefined) {
@@ -287,11 +297,9 @@ export const ProclaimRequest: MessageFns<ProclaimRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { leader: undefined, value: noBytes } as any;
+      const message = createBaseProclaimRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -322,6 +330,10 @@ export const ProclaimRequest: MessageFns<ProclaimRequest> = {
   },
 };
 
+function createBaseProclaimResponse(): ProclaimResponse {
+  return { header: undefined };
+}
+
 export const ProclaimResponse: MessageFns<ProclaimResponse> = {
   encode(message: ProclaimResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -339,11 +351,9 @@ export const ProclaimResponse: MessageFns<ProclaimResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { header: undefined } as any;
+      const message = createBaseProclaimResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -366,6 +376,10 @@ export const ProclaimResponse: MessageFns<ProclaimResponse> = {
   },
 };
 
+function createBaseLeaderRequest(): LeaderRequest {
+  return { name: noBytes };
+}
+
 export const LeaderRequest: MessageFns<LeaderRequest> = {
   encode(message: LeaderRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name.length !== 0) {
@@ -383,11 +397,9 @@ export const LeaderRequest: MessageFns<LeaderRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { name: noBytes } as any;
+      const message = createBaseLeaderRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -410,6 +422,10 @@ export const LeaderRequest: MessageFns<LeaderRequest> = {
   },
 };
 
+function createBaseLeaderResponse(): LeaderResponse {
+  return { header: undefined, kv: undefined };
+}
+
 export const LeaderResponse: MessageFns<LeaderResponse> = {
   encode(message: LeaderResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -430,11 +446,9 @@ export const LeaderResponse: MessageFns<LeaderResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { header: undefined, kv: undefined } as any;
+      const message = createBaseLeaderResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -465,6 +479,10 @@ export const LeaderResponse: MessageFns<LeaderResponse> = {
   },
 };
 
+function createBaseResignRequest(): ResignRequest {
+  return { leader: undefined };
+}
+
 export const ResignRequest: MessageFns<ResignRequest> = {
   encode(message: ResignRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.leader !== undefined) {
@@ -482,11 +500,9 @@ export const ResignRequest: MessageFns<ResignRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { leader: undefined } as any;
+      const message = createBaseResignRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -509,6 +525,10 @@ export const ResignRequest: MessageFns<ResignRequest> = {
   },
 };
 
+function createBaseResignResponse(): ResignResponse {
+  return { header: undefined };
+}
+
 export const ResignResponse: MessageFns<ResignResponse> = {
   encode(message: ResignResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -526,11 +546,9 @@ export const ResignResponse: MessageFns<ResignResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { header: undefined } as any;
+      const message = createBaseResignResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {

@@ -42,6 +42,10 @@ export interface UnlockResponse {
   readonly header: ResponseHeader | undefined;
 }
 
+function createBaseLockRequest(): LockRequest {
+  return { name: noBytes, lease: "0" };
+}
+
 export const LockRequest: MessageFns<LockRequest> = {
   encode(message: LockRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name.length !== 0) {
@@ -62,11 +66,9 @@ export const LockRequest: MessageFns<LockRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { name: noBytes, lease: "0" } as any;
+      const message = createBaseLockRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -97,6 +99,10 @@ export const LockRequest: MessageFns<LockRequest> = {
   },
 };
 
+function createBaseLockResponse(): LockResponse {
+  return { header: undefined, key: noBytes };
+}
+
 export const LockResponse: MessageFns<LockResponse> = {
   encode(message: LockResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -117,11 +123,9 @@ export const LockResponse: MessageFns<LockResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { header: undefined, key: noBytes } as any;
+      const message = createBaseLockResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -152,6 +156,10 @@ export const LockResponse: MessageFns<LockResponse> = {
   },
 };
 
+function createBaseUnlockRequest(): UnlockRequest {
+  return { key: noBytes };
+}
+
 export const UnlockRequest: MessageFns<UnlockRequest> = {
   encode(message: UnlockRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
@@ -169,11 +177,9 @@ export const UnlockRequest: MessageFns<UnlockRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { key: noBytes } as any;
+      const message = createBaseUnlockRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -196,6 +202,10 @@ export const UnlockRequest: MessageFns<UnlockRequest> = {
   },
 };
 
+function createBaseUnlockResponse(): UnlockResponse {
+  return { header: undefined };
+}
+
 export const UnlockResponse: MessageFns<UnlockResponse> = {
   encode(message: UnlockResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -213,11 +223,9 @@ export const UnlockResponse: MessageFns<UnlockResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { header: undefined } as any;
+      const message = createBaseUnlockResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {

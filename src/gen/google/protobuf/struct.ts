@@ -120,9 +120,7 @@ export const Struct: MessageFns<Struct> & StructWrapperFns = {
       const end = length === undefined ? reader.len : reader.pos + length;
       const message = createBaseStruct() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -169,6 +167,10 @@ export const Struct: MessageFns<Struct> & StructWrapperFns = {
   },
 };
 
+function createBaseStruct_FieldsEntry(): Struct_FieldsEntry {
+  return { key: "", value: undefined };
+}
+
 export const Struct_FieldsEntry: MessageFns<Struct_FieldsEntry> = {
   encode(message: Struct_FieldsEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key !== "") {
@@ -189,11 +191,9 @@ export const Struct_FieldsEntry: MessageFns<Struct_FieldsEntry> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { key: "", value: undefined } as any;
+      const message = createBaseStruct_FieldsEntry() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -264,9 +264,7 @@ export const Value: MessageFns<Value> & AnyValueWrapperFns = {
       const end = length === undefined ? reader.len : reader.pos + length;
       const message = createBaseValue() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -376,9 +374,7 @@ export const ListValue: MessageFns<ListValue> & ListValueWrapperFns = {
       const end = length === undefined ? reader.len : reader.pos + length;
       const message = createBaseListValue() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {

@@ -120,6 +120,10 @@ export interface ArchiveProgressResponse {
   readonly newestObject: string;
 }
 
+function createBaseTakeSnapshotRequest(): TakeSnapshotRequest {
+  return { init: false, timeoutMs: 0 };
+}
+
 export const TakeSnapshotRequest: MessageFns<TakeSnapshotRequest> = {
   encode(message: TakeSnapshotRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.init !== false) {
@@ -140,11 +144,9 @@ export const TakeSnapshotRequest: MessageFns<TakeSnapshotRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { init: false, timeoutMs: 0 } as any;
+      const message = createBaseTakeSnapshotRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -175,6 +177,10 @@ export const TakeSnapshotRequest: MessageFns<TakeSnapshotRequest> = {
   },
 };
 
+function createBaseListTimelinesRequest(): ListTimelinesRequest {
+  return {};
+}
+
 export const ListTimelinesRequest: MessageFns<ListTimelinesRequest> = {
   encode(_: ListTimelinesRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -189,11 +195,9 @@ export const ListTimelinesRequest: MessageFns<ListTimelinesRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBaseListTimelinesRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -207,6 +211,10 @@ export const ListTimelinesRequest: MessageFns<ListTimelinesRequest> = {
     }
   },
 };
+
+function createBaseListTimelinesResponse(): ListTimelinesResponse {
+  return { timelines: [] };
+}
 
 export const ListTimelinesResponse: MessageFns<ListTimelinesResponse> = {
   encode(message: ListTimelinesResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -225,11 +233,9 @@ export const ListTimelinesResponse: MessageFns<ListTimelinesResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { timelines: [] } as any;
+      const message = createBaseListTimelinesResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -251,6 +257,10 @@ export const ListTimelinesResponse: MessageFns<ListTimelinesResponse> = {
     }
   },
 };
+
+function createBaseArchivePoint(): ArchivePoint {
+  return { index: 0, revision: 0, time: 0 };
+}
 
 export const ArchivePoint: MessageFns<ArchivePoint> = {
   encode(message: ArchivePoint, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -275,11 +285,9 @@ export const ArchivePoint: MessageFns<ArchivePoint> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { index: 0, revision: 0, time: 0 } as any;
+      const message = createBaseArchivePoint() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -318,6 +326,10 @@ export const ArchivePoint: MessageFns<ArchivePoint> = {
   },
 };
 
+function createBaseArchivePeriod(): ArchivePeriod {
+  return { from: undefined, to: undefined };
+}
+
 export const ArchivePeriod: MessageFns<ArchivePeriod> = {
   encode(message: ArchivePeriod, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.from !== undefined) {
@@ -338,11 +350,9 @@ export const ArchivePeriod: MessageFns<ArchivePeriod> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { from: undefined, to: undefined } as any;
+      const message = createBaseArchivePeriod() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -373,6 +383,10 @@ export const ArchivePeriod: MessageFns<ArchivePeriod> = {
   },
 };
 
+function createBaseTimelineSummary(): TimelineSummary {
+  return { name: "", origin: undefined, spans: [], gaps: [], snapshots: [] };
+}
+
 export const TimelineSummary: MessageFns<TimelineSummary> = {
   encode(message: TimelineSummary, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
@@ -402,11 +416,9 @@ export const TimelineSummary: MessageFns<TimelineSummary> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { name: "", origin: undefined, spans: [], gaps: [], snapshots: [] } as any;
+      const message = createBaseTimelineSummary() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -461,6 +473,10 @@ export const TimelineSummary: MessageFns<TimelineSummary> = {
   },
 };
 
+function createBaseTimelineOrigin(): TimelineOrigin {
+  return { parent: "", fork: undefined, restoredAt: 0, flags: "" };
+}
+
 export const TimelineOrigin: MessageFns<TimelineOrigin> = {
   encode(message: TimelineOrigin, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.parent !== "") {
@@ -487,11 +503,9 @@ export const TimelineOrigin: MessageFns<TimelineOrigin> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { parent: "", fork: undefined, restoredAt: 0, flags: "" } as any;
+      const message = createBaseTimelineOrigin() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -538,6 +552,21 @@ export const TimelineOrigin: MessageFns<TimelineOrigin> = {
   },
 };
 
+function createBaseTimelineMarker(): TimelineMarker {
+  return {
+    origin: undefined,
+    seen: [],
+    clockOffsetMs: 0,
+    index: 0,
+    completeAt: 0,
+    keepMs: 0,
+    keptFrom: 0,
+    damaged: [],
+    promisedFrom: undefined,
+    firstWriteAt: undefined,
+  };
+}
+
 export const TimelineMarker: MessageFns<TimelineMarker> = {
   encode(message: TimelineMarker, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.origin !== undefined) {
@@ -582,22 +611,9 @@ export const TimelineMarker: MessageFns<TimelineMarker> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {
-        origin: undefined,
-        seen: [],
-        clockOffsetMs: 0,
-        index: 0,
-        completeAt: 0,
-        keepMs: 0,
-        keptFrom: 0,
-        damaged: [],
-        promisedFrom: undefined,
-        firstWriteAt: undefined,
-      } as any;
+      const message = createBaseTimelineMarker() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -692,6 +708,10 @@ export const TimelineMarker: MessageFns<TimelineMarker> = {
   },
 };
 
+function createBaseArchiveUse(): ArchiveUse {
+  return { url: "", timeline: "", origin: undefined };
+}
+
 export const ArchiveUse: MessageFns<ArchiveUse> = {
   encode(message: ArchiveUse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.url !== "") {
@@ -715,11 +735,9 @@ export const ArchiveUse: MessageFns<ArchiveUse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { url: "", timeline: "", origin: undefined } as any;
+      const message = createBaseArchiveUse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -758,6 +776,10 @@ export const ArchiveUse: MessageFns<ArchiveUse> = {
   },
 };
 
+function createBaseArchiveProgressRequest(): ArchiveProgressRequest {
+  return {};
+}
+
 export const ArchiveProgressRequest: MessageFns<ArchiveProgressRequest> = {
   encode(_: ArchiveProgressRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -772,11 +794,9 @@ export const ArchiveProgressRequest: MessageFns<ArchiveProgressRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBaseArchiveProgressRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -790,6 +810,10 @@ export const ArchiveProgressRequest: MessageFns<ArchiveProgressRequest> = {
     }
   },
 };
+
+function createBaseArchiveProgressResponse(): ArchiveProgressResponse {
+  return { hasArchive: false, use: undefined, archived: undefined, newestObject: "" };
+}
 
 export const ArchiveProgressResponse: MessageFns<ArchiveProgressResponse> = {
   encode(message: ArchiveProgressResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -817,11 +841,9 @@ export const ArchiveProgressResponse: MessageFns<ArchiveProgressResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { hasArchive: false, use: undefined, archived: undefined, newestObject: "" } as any;
+      const message = createBaseArchiveProgressResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {

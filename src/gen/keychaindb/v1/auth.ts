@@ -189,6 +189,10 @@ export interface EnableAuth {
 export interface DisableAuth {
 }
 
+function createBaseAuthState(): AuthState {
+  return { revision: 0, enabled: false, tokenKey: noBytes, users: [], roles: [], standby: undefined };
+}
+
 export const AuthState: MessageFns<AuthState> = {
   encode(message: AuthState, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revision !== 0) {
@@ -221,11 +225,9 @@ export const AuthState: MessageFns<AuthState> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { revision: 0, enabled: false, tokenKey: noBytes, users: [], roles: [], standby: undefined } as any;
+      const message = createBaseAuthState() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -288,6 +290,10 @@ export const AuthState: MessageFns<AuthState> = {
   },
 };
 
+function createBaseStandby(): Standby {
+  return { mode: 0, term: 0, lag: undefined, snapshotRevision: undefined };
+}
+
 export const Standby: MessageFns<Standby> = {
   encode(message: Standby, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.mode !== 0) {
@@ -314,11 +320,9 @@ export const Standby: MessageFns<Standby> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { mode: 0, term: 0, lag: undefined, snapshotRevision: undefined } as any;
+      const message = createBaseStandby() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -365,6 +369,10 @@ export const Standby: MessageFns<Standby> = {
   },
 };
 
+function createBaseStandbyLag(): StandbyLag {
+  return { revisions: 0, at: 0 };
+}
+
 export const StandbyLag: MessageFns<StandbyLag> = {
   encode(message: StandbyLag, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revisions !== 0) {
@@ -385,11 +393,9 @@ export const StandbyLag: MessageFns<StandbyLag> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { revisions: 0, at: 0 } as any;
+      const message = createBaseStandbyLag() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -420,6 +426,10 @@ export const StandbyLag: MessageFns<StandbyLag> = {
   },
 };
 
+function createBaseUser(): User {
+  return { name: "", password: undefined, since: 0, roles: [] };
+}
+
 export const User: MessageFns<User> = {
   encode(message: User, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
@@ -446,11 +456,9 @@ export const User: MessageFns<User> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { name: "", password: undefined, since: 0, roles: [] } as any;
+      const message = createBaseUser() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -497,6 +505,10 @@ export const User: MessageFns<User> = {
   },
 };
 
+function createBaseRole(): Role {
+  return { name: "", permissions: [] };
+}
+
 export const Role: MessageFns<Role> = {
   encode(message: Role, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
@@ -517,11 +529,9 @@ export const Role: MessageFns<Role> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { name: "", permissions: [] } as any;
+      const message = createBaseRole() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -552,6 +562,10 @@ export const Role: MessageFns<Role> = {
   },
 };
 
+function createBasePermission(): Permission {
+  return { access: 0, from: noBytes, to: undefined };
+}
+
 export const Permission: MessageFns<Permission> = {
   encode(message: Permission, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.access !== 0) {
@@ -575,11 +589,9 @@ export const Permission: MessageFns<Permission> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { access: 0, from: noBytes, to: undefined } as any;
+      const message = createBasePermission() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -618,6 +630,10 @@ export const Permission: MessageFns<Permission> = {
   },
 };
 
+function createBasePasswordHash(): PasswordHash {
+  return { salt: undefined, keyHash: noBytes };
+}
+
 export const PasswordHash: MessageFns<PasswordHash> = {
   encode(message: PasswordHash, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.salt !== undefined) {
@@ -638,11 +654,9 @@ export const PasswordHash: MessageFns<PasswordHash> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { salt: undefined, keyHash: noBytes } as any;
+      const message = createBasePasswordHash() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -673,6 +687,10 @@ export const PasswordHash: MessageFns<PasswordHash> = {
   },
 };
 
+function createBasePasswordSalt(): PasswordSalt {
+  return { salt: noBytes, cost: 0, blockSize: 0, parallel: 0, bcrypt: undefined };
+}
+
 export const PasswordSalt: MessageFns<PasswordSalt> = {
   encode(message: PasswordSalt, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.salt.length !== 0) {
@@ -702,11 +720,9 @@ export const PasswordSalt: MessageFns<PasswordSalt> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { salt: noBytes, cost: 0, blockSize: 0, parallel: 0, bcrypt: undefined } as any;
+      const message = createBasePasswordSalt() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -761,6 +777,10 @@ export const PasswordSalt: MessageFns<PasswordSalt> = {
   },
 };
 
+function createBaseNewPassword(): NewPassword {
+  return { text: "", hash: undefined };
+}
+
 export const NewPassword: MessageFns<NewPassword> = {
   encode(message: NewPassword, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.text !== "") {
@@ -781,11 +801,9 @@ export const NewPassword: MessageFns<NewPassword> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { text: "", hash: undefined } as any;
+      const message = createBaseNewPassword() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -815,6 +833,10 @@ export const NewPassword: MessageFns<NewPassword> = {
     }
   },
 };
+
+function createBaseAuthChange(): AuthChange {
+  return { change: undefined };
+}
 
 export const AuthChange: MessageFns<AuthChange> = {
   encode(message: AuthChange, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -865,11 +887,9 @@ export const AuthChange: MessageFns<AuthChange> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { change: undefined } as any;
+      const message = createBaseAuthChange() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -972,6 +992,10 @@ export const AuthChange: MessageFns<AuthChange> = {
   },
 };
 
+function createBaseAddUser(): AddUser {
+  return { name: "", password: undefined };
+}
+
 export const AddUser: MessageFns<AddUser> = {
   encode(message: AddUser, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
@@ -992,11 +1016,9 @@ export const AddUser: MessageFns<AddUser> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { name: "", password: undefined } as any;
+      const message = createBaseAddUser() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1027,6 +1049,10 @@ export const AddUser: MessageFns<AddUser> = {
   },
 };
 
+function createBaseRemoveUser(): RemoveUser {
+  return { name: "" };
+}
+
 export const RemoveUser: MessageFns<RemoveUser> = {
   encode(message: RemoveUser, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
@@ -1044,11 +1070,9 @@ export const RemoveUser: MessageFns<RemoveUser> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { name: "" } as any;
+      const message = createBaseRemoveUser() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1070,6 +1094,10 @@ export const RemoveUser: MessageFns<RemoveUser> = {
     }
   },
 };
+
+function createBaseSetPassword(): SetPassword {
+  return { name: "", password: undefined };
+}
 
 export const SetPassword: MessageFns<SetPassword> = {
   encode(message: SetPassword, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1091,11 +1119,9 @@ export const SetPassword: MessageFns<SetPassword> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { name: "", password: undefined } as any;
+      const message = createBaseSetPassword() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1126,6 +1152,10 @@ export const SetPassword: MessageFns<SetPassword> = {
   },
 };
 
+function createBaseGrantRole(): GrantRole {
+  return { user: "", role: "" };
+}
+
 export const GrantRole: MessageFns<GrantRole> = {
   encode(message: GrantRole, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.user !== "") {
@@ -1146,11 +1176,9 @@ export const GrantRole: MessageFns<GrantRole> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { user: "", role: "" } as any;
+      const message = createBaseGrantRole() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1180,6 +1208,10 @@ export const GrantRole: MessageFns<GrantRole> = {
     }
   },
 };
+
+function createBaseRevokeRole(): RevokeRole {
+  return { user: "", role: "" };
+}
 
 export const RevokeRole: MessageFns<RevokeRole> = {
   encode(message: RevokeRole, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1201,11 +1233,9 @@ export const RevokeRole: MessageFns<RevokeRole> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { user: "", role: "" } as any;
+      const message = createBaseRevokeRole() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1236,6 +1266,10 @@ export const RevokeRole: MessageFns<RevokeRole> = {
   },
 };
 
+function createBaseAddRole(): AddRole {
+  return { name: "" };
+}
+
 export const AddRole: MessageFns<AddRole> = {
   encode(message: AddRole, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
@@ -1253,11 +1287,9 @@ export const AddRole: MessageFns<AddRole> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { name: "" } as any;
+      const message = createBaseAddRole() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1279,6 +1311,10 @@ export const AddRole: MessageFns<AddRole> = {
     }
   },
 };
+
+function createBaseRemoveRole(): RemoveRole {
+  return { name: "" };
+}
 
 export const RemoveRole: MessageFns<RemoveRole> = {
   encode(message: RemoveRole, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1297,11 +1333,9 @@ export const RemoveRole: MessageFns<RemoveRole> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { name: "" } as any;
+      const message = createBaseRemoveRole() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1323,6 +1357,10 @@ export const RemoveRole: MessageFns<RemoveRole> = {
     }
   },
 };
+
+function createBaseGrantPermission(): GrantPermission {
+  return { role: "", permission: undefined };
+}
 
 export const GrantPermission: MessageFns<GrantPermission> = {
   encode(message: GrantPermission, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1344,11 +1382,9 @@ export const GrantPermission: MessageFns<GrantPermission> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { role: "", permission: undefined } as any;
+      const message = createBaseGrantPermission() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1379,6 +1415,10 @@ export const GrantPermission: MessageFns<GrantPermission> = {
   },
 };
 
+function createBaseRevokePermission(): RevokePermission {
+  return { role: "", from: noBytes, to: undefined };
+}
+
 export const RevokePermission: MessageFns<RevokePermission> = {
   encode(message: RevokePermission, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.role !== "") {
@@ -1402,11 +1442,9 @@ export const RevokePermission: MessageFns<RevokePermission> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { role: "", from: noBytes, to: undefined } as any;
+      const message = createBaseRevokePermission() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1445,6 +1483,10 @@ export const RevokePermission: MessageFns<RevokePermission> = {
   },
 };
 
+function createBaseEnableAuth(): EnableAuth {
+  return { tokenKey: noBytes };
+}
+
 export const EnableAuth: MessageFns<EnableAuth> = {
   encode(message: EnableAuth, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.tokenKey.length !== 0) {
@@ -1462,11 +1504,9 @@ export const EnableAuth: MessageFns<EnableAuth> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { tokenKey: noBytes } as any;
+      const message = createBaseEnableAuth() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1489,6 +1529,10 @@ export const EnableAuth: MessageFns<EnableAuth> = {
   },
 };
 
+function createBaseDisableAuth(): DisableAuth {
+  return {};
+}
+
 export const DisableAuth: MessageFns<DisableAuth> = {
   encode(_: DisableAuth, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -1503,11 +1547,9 @@ export const DisableAuth: MessageFns<DisableAuth> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBaseDisableAuth() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {

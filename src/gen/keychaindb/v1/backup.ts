@@ -82,6 +82,10 @@ export interface ArchiveSnapshotEnd {
   readonly clockOffsetMs?: number | undefined;
 }
 
+function createBaseSnapshotPart(): SnapshotPart {
+  return { part: undefined };
+}
+
 export const SnapshotPart: MessageFns<SnapshotPart> = {
   encode(message: SnapshotPart, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     switch (message.part?.$case) {
@@ -110,11 +114,9 @@ export const SnapshotPart: MessageFns<SnapshotPart> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { part: undefined } as any;
+      const message = createBaseSnapshotPart() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -161,6 +163,10 @@ export const SnapshotPart: MessageFns<SnapshotPart> = {
   },
 };
 
+function createBaseSnapshotBegin(): SnapshotBegin {
+  return { clusterId: noBytes, version: "", strictFlags: undefined };
+}
+
 export const SnapshotBegin: MessageFns<SnapshotBegin> = {
   encode(message: SnapshotBegin, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.clusterId.length !== 0) {
@@ -184,11 +190,9 @@ export const SnapshotBegin: MessageFns<SnapshotBegin> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { clusterId: noBytes, version: "", strictFlags: undefined } as any;
+      const message = createBaseSnapshotBegin() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -227,6 +231,10 @@ export const SnapshotBegin: MessageFns<SnapshotBegin> = {
   },
 };
 
+function createBaseSavedKeys(): SavedKeys {
+  return { put: [], deleted: [] };
+}
+
 export const SavedKeys: MessageFns<SavedKeys> = {
   encode(message: SavedKeys, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.put) {
@@ -247,11 +255,9 @@ export const SavedKeys: MessageFns<SavedKeys> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { put: [], deleted: [] } as any;
+      const message = createBaseSavedKeys() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -282,6 +288,10 @@ export const SavedKeys: MessageFns<SavedKeys> = {
   },
 };
 
+function createBaseSavedOthers(): SavedOthers {
+  return { leases: [], users: undefined };
+}
+
 export const SavedOthers: MessageFns<SavedOthers> = {
   encode(message: SavedOthers, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.leases) {
@@ -302,11 +312,9 @@ export const SavedOthers: MessageFns<SavedOthers> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { leases: [], users: undefined } as any;
+      const message = createBaseSavedOthers() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -337,6 +345,10 @@ export const SavedOthers: MessageFns<SavedOthers> = {
   },
 };
 
+function createBaseSavedLease(): SavedLease {
+  return { id: "0", ttlSeconds: 0 };
+}
+
 export const SavedLease: MessageFns<SavedLease> = {
   encode(message: SavedLease, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "0") {
@@ -357,11 +369,9 @@ export const SavedLease: MessageFns<SavedLease> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { id: "0", ttlSeconds: 0 } as any;
+      const message = createBaseSavedLease() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -391,6 +401,10 @@ export const SavedLease: MessageFns<SavedLease> = {
     }
   },
 };
+
+function createBaseSnapshotEnd(): SnapshotEnd {
+  return { revision: 0, keys: 0, leases: 0, users: 0, at: 0, mayBeBehind: undefined };
+}
 
 export const SnapshotEnd: MessageFns<SnapshotEnd> = {
   encode(message: SnapshotEnd, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -424,11 +438,9 @@ export const SnapshotEnd: MessageFns<SnapshotEnd> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { revision: 0, keys: 0, leases: 0, users: 0, at: 0, mayBeBehind: undefined } as any;
+      const message = createBaseSnapshotEnd() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -491,6 +503,10 @@ export const SnapshotEnd: MessageFns<SnapshotEnd> = {
   },
 };
 
+function createBaseArchiveSegment(): ArchiveSegment {
+  return { previousFingerprint: undefined, beginsRun: false, blocks: [] };
+}
+
 export const ArchiveSegment: MessageFns<ArchiveSegment> = {
   encode(message: ArchiveSegment, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.previousFingerprint !== undefined) {
@@ -514,11 +530,9 @@ export const ArchiveSegment: MessageFns<ArchiveSegment> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { previousFingerprint: undefined, beginsRun: false, blocks: [] } as any;
+      const message = createBaseArchiveSegment() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 13) {
@@ -557,6 +571,10 @@ export const ArchiveSegment: MessageFns<ArchiveSegment> = {
   },
 };
 
+function createBaseArchiveSnapshotEnd(): ArchiveSnapshotEnd {
+  return { generation: 0, fingerprint: undefined, clockOffsetMs: undefined };
+}
+
 export const ArchiveSnapshotEnd: MessageFns<ArchiveSnapshotEnd> = {
   encode(message: ArchiveSnapshotEnd, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.generation !== 0) {
@@ -580,11 +598,9 @@ export const ArchiveSnapshotEnd: MessageFns<ArchiveSnapshotEnd> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { generation: 0, fingerprint: undefined, clockOffsetMs: undefined } as any;
+      const message = createBaseArchiveSnapshotEnd() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {

@@ -312,6 +312,10 @@ export interface InspectResponse {
   readonly hashedAt: EntryId | undefined;
 }
 
+function createBaseProbeRequest(): ProbeRequest {
+  return { from: "", padding: noBytes, wantsPadding: false };
+}
+
 export const ProbeRequest: MessageFns<ProbeRequest> = {
   encode(message: ProbeRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.from !== "") {
@@ -335,11 +339,9 @@ export const ProbeRequest: MessageFns<ProbeRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { from: "", padding: noBytes, wantsPadding: false } as any;
+      const message = createBaseProbeRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -378,6 +380,10 @@ export const ProbeRequest: MessageFns<ProbeRequest> = {
   },
 };
 
+function createBaseProbeResponse(): ProbeResponse {
+  return { padding: noBytes, gapMs: 0 };
+}
+
 export const ProbeResponse: MessageFns<ProbeResponse> = {
   encode(message: ProbeResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.padding.length !== 0) {
@@ -398,11 +404,9 @@ export const ProbeResponse: MessageFns<ProbeResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { padding: noBytes, gapMs: 0 } as any;
+      const message = createBaseProbeResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -433,6 +437,10 @@ export const ProbeResponse: MessageFns<ProbeResponse> = {
   },
 };
 
+function createBaseNodeName(): NodeName {
+  return { id: "", incarnation: 0 };
+}
+
 export const NodeName: MessageFns<NodeName> = {
   encode(message: NodeName, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "") {
@@ -453,11 +461,9 @@ export const NodeName: MessageFns<NodeName> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { id: "", incarnation: 0 } as any;
+      const message = createBaseNodeName() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -487,6 +493,10 @@ export const NodeName: MessageFns<NodeName> = {
     }
   },
 };
+
+function createBaseHeader(): Header {
+  return { chainId: 0, lineage: 0, epoch: 0, from: undefined, to: undefined, seenEpoch: 0 };
+}
 
 export const Header: MessageFns<Header> = cachedCodec<Header>({
   encode(message: Header, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -520,11 +530,9 @@ export const Header: MessageFns<Header> = cachedCodec<Header>({
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { chainId: 0, lineage: 0, epoch: 0, from: undefined, to: undefined, seenEpoch: 0 } as any;
+      const message = createBaseHeader() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -587,6 +595,10 @@ export const Header: MessageFns<Header> = cachedCodec<Header>({
   },
 });
 
+function createBaseFollowUp(): FollowUp {
+  return { header: undefined, dial: 0, message: undefined };
+}
+
 export const FollowUp: MessageFns<FollowUp> = {
   encode(message: FollowUp, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.header !== undefined) {
@@ -615,11 +627,9 @@ export const FollowUp: MessageFns<FollowUp> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { header: undefined, dial: 0, message: undefined } as any;
+      const message = createBaseFollowUp() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -666,6 +676,10 @@ export const FollowUp: MessageFns<FollowUp> = {
   },
 };
 
+function createBaseFollowHello(): FollowHello {
+  return { ends: [], watermark: undefined, spare: undefined, transferred: undefined };
+}
+
 export const FollowHello: MessageFns<FollowHello> = {
   encode(message: FollowHello, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.ends) {
@@ -692,11 +706,9 @@ export const FollowHello: MessageFns<FollowHello> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { ends: [], watermark: undefined, spare: undefined, transferred: undefined } as any;
+      const message = createBaseFollowHello() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -743,6 +755,10 @@ export const FollowHello: MessageFns<FollowHello> = {
   },
 };
 
+function createBaseFollowAck(): FollowAck {
+  return { synced: undefined, watermark: undefined, snapshotChunks: 0 };
+}
+
 export const FollowAck: MessageFns<FollowAck> = {
   encode(message: FollowAck, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.synced !== undefined) {
@@ -766,11 +782,9 @@ export const FollowAck: MessageFns<FollowAck> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { synced: undefined, watermark: undefined, snapshotChunks: 0 } as any;
+      const message = createBaseFollowAck() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -808,6 +822,20 @@ export const FollowAck: MessageFns<FollowAck> = {
     }
   },
 };
+
+function createBaseFollowDown(): FollowDown {
+  return {
+    header: undefined,
+    dial: 0,
+    common: undefined,
+    syncedThrough: undefined,
+    watermark: undefined,
+    items: [],
+    snapshot: undefined,
+    damaged: undefined,
+    resumes: undefined,
+  };
+}
 
 export const FollowDown: MessageFns<FollowDown> = {
   encode(message: FollowDown, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -850,21 +878,9 @@ export const FollowDown: MessageFns<FollowDown> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {
-        header: undefined,
-        dial: 0,
-        common: undefined,
-        syncedThrough: undefined,
-        watermark: undefined,
-        items: [],
-        snapshot: undefined,
-        damaged: undefined,
-        resumes: undefined,
-      } as any;
+      const message = createBaseFollowDown() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -951,6 +967,10 @@ export const FollowDown: MessageFns<FollowDown> = {
   },
 };
 
+function createBaseCatchUp(): CatchUp {
+  return { item: undefined };
+}
+
 export const CatchUp: MessageFns<CatchUp> = {
   encode(message: CatchUp, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     switch (message.item?.$case) {
@@ -973,11 +993,9 @@ export const CatchUp: MessageFns<CatchUp> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { item: undefined } as any;
+      const message = createBaseCatchUp() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1007,6 +1025,10 @@ export const CatchUp: MessageFns<CatchUp> = {
     }
   },
 };
+
+function createBasePeerMessage(): PeerMessage {
+  return { header: undefined, message: undefined };
+}
 
 export const PeerMessage: MessageFns<PeerMessage> = {
   encode(message: PeerMessage, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1075,11 +1097,9 @@ export const PeerMessage: MessageFns<PeerMessage> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { header: undefined, message: undefined } as any;
+      const message = createBasePeerMessage() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1230,6 +1250,10 @@ export const PeerMessage: MessageFns<PeerMessage> = {
   },
 };
 
+function createBaseTokensUsed(): TokensUsed {
+  return { uses: [] };
+}
+
 export const TokensUsed: MessageFns<TokensUsed> = {
   encode(message: TokensUsed, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.uses) {
@@ -1247,11 +1271,9 @@ export const TokensUsed: MessageFns<TokensUsed> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { uses: [] } as any;
+      const message = createBaseTokensUsed() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1273,6 +1295,10 @@ export const TokensUsed: MessageFns<TokensUsed> = {
     }
   },
 };
+
+function createBaseTokenUse(): TokenUse {
+  return { id: "", neededUntil: 0, expiresAt: 0 };
+}
 
 export const TokenUse: MessageFns<TokenUse> = {
   encode(message: TokenUse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1297,11 +1323,9 @@ export const TokenUse: MessageFns<TokenUse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { id: "", neededUntil: 0, expiresAt: 0 } as any;
+      const message = createBaseTokenUse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1340,6 +1364,10 @@ export const TokenUse: MessageFns<TokenUse> = {
   },
 };
 
+function createBasePromiseRequest(): PromiseRequest {
+  return { readLeaseMs: 0, nonce: 0 };
+}
+
 export const PromiseRequest: MessageFns<PromiseRequest> = {
   encode(message: PromiseRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.readLeaseMs !== 0) {
@@ -1360,11 +1388,9 @@ export const PromiseRequest: MessageFns<PromiseRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { readLeaseMs: 0, nonce: 0 } as any;
+      const message = createBasePromiseRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1395,6 +1421,10 @@ export const PromiseRequest: MessageFns<PromiseRequest> = {
   },
 };
 
+function createBasePromiseGrant(): PromiseGrant {
+  return { nonce: 0, diskRoomBytes: undefined };
+}
+
 export const PromiseGrant: MessageFns<PromiseGrant> = {
   encode(message: PromiseGrant, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.nonce !== 0) {
@@ -1415,11 +1445,9 @@ export const PromiseGrant: MessageFns<PromiseGrant> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { nonce: 0, diskRoomBytes: undefined } as any;
+      const message = createBasePromiseGrant() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1450,6 +1478,10 @@ export const PromiseGrant: MessageFns<PromiseGrant> = {
   },
 };
 
+function createBaseWatermarkQuery(): WatermarkQuery {
+  return { nonce: 0 };
+}
+
 export const WatermarkQuery: MessageFns<WatermarkQuery> = {
   encode(message: WatermarkQuery, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.nonce !== 0) {
@@ -1467,11 +1499,9 @@ export const WatermarkQuery: MessageFns<WatermarkQuery> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { nonce: 0 } as any;
+      const message = createBaseWatermarkQuery() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1494,6 +1524,10 @@ export const WatermarkQuery: MessageFns<WatermarkQuery> = {
   },
 };
 
+function createBaseWatermarkAnswer(): WatermarkAnswer {
+  return { nonce: 0, watermark: undefined };
+}
+
 export const WatermarkAnswer: MessageFns<WatermarkAnswer> = {
   encode(message: WatermarkAnswer, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.nonce !== 0) {
@@ -1514,11 +1548,9 @@ export const WatermarkAnswer: MessageFns<WatermarkAnswer> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { nonce: 0, watermark: undefined } as any;
+      const message = createBaseWatermarkAnswer() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1549,6 +1581,10 @@ export const WatermarkAnswer: MessageFns<WatermarkAnswer> = {
   },
 };
 
+function createBaseStateQuery(): StateQuery {
+  return { nonce: 0, from: noBytes, to: noBytes, atLeast: undefined };
+}
+
 export const StateQuery: MessageFns<StateQuery> = {
   encode(message: StateQuery, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.nonce !== 0) {
@@ -1575,11 +1611,9 @@ export const StateQuery: MessageFns<StateQuery> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { nonce: 0, from: noBytes, to: noBytes, atLeast: undefined } as any;
+      const message = createBaseStateQuery() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1626,6 +1660,10 @@ export const StateQuery: MessageFns<StateQuery> = {
   },
 };
 
+function createBaseStateAnswer(): StateAnswer {
+  return { nonce: 0, at: undefined, to: noBytes, hash: "", selfCheck: undefined, abstains: undefined };
+}
+
 export const StateAnswer: MessageFns<StateAnswer> = {
   encode(message: StateAnswer, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.nonce !== 0) {
@@ -1658,11 +1696,9 @@ export const StateAnswer: MessageFns<StateAnswer> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { nonce: 0, at: undefined, to: noBytes, hash: "", selfCheck: undefined, abstains: undefined } as any;
+      const message = createBaseStateAnswer() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1725,6 +1761,18 @@ export const StateAnswer: MessageFns<StateAnswer> = {
   },
 };
 
+function createBaseDisputed(): Disputed {
+  return {
+    from: noBytes,
+    to: noBytes,
+    epoch: 0,
+    voters: [],
+    allies: [],
+    rivals: [],
+    chosen: false,
+  };
+}
+
 export const Disputed: MessageFns<Disputed> = {
   encode(message: Disputed, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.from.length !== 0) {
@@ -1760,19 +1808,9 @@ export const Disputed: MessageFns<Disputed> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {
-        from: noBytes,
-        to: noBytes,
-        epoch: 0,
-        voters: [],
-        allies: [],
-        rivals: [],
-        chosen: false,
-      } as any;
+      const message = createBaseDisputed() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1843,6 +1881,10 @@ export const Disputed: MessageFns<Disputed> = {
   },
 };
 
+function createBaseFeedOffer(): FeedOffer {
+  return {};
+}
+
 export const FeedOffer: MessageFns<FeedOffer> = {
   encode(_: FeedOffer, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -1857,11 +1899,9 @@ export const FeedOffer: MessageFns<FeedOffer> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBaseFeedOffer() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -1875,6 +1915,10 @@ export const FeedOffer: MessageFns<FeedOffer> = {
     }
   },
 };
+
+function createBaseOutlierFound(): OutlierFound {
+  return { index: 0, dispute: undefined };
+}
 
 export const OutlierFound: MessageFns<OutlierFound> = {
   encode(message: OutlierFound, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1896,11 +1940,9 @@ export const OutlierFound: MessageFns<OutlierFound> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { index: 0, dispute: undefined } as any;
+      const message = createBaseOutlierFound() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1931,6 +1973,10 @@ export const OutlierFound: MessageFns<OutlierFound> = {
   },
 };
 
+function createBaseViewRequest(): ViewRequest {
+  return {};
+}
+
 export const ViewRequest: MessageFns<ViewRequest> = {
   encode(_: ViewRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -1945,11 +1991,9 @@ export const ViewRequest: MessageFns<ViewRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBaseViewRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -1963,6 +2007,10 @@ export const ViewRequest: MessageFns<ViewRequest> = {
     }
   },
 };
+
+function createBaseStopped(): Stopped {
+  return { seenEpoch: 0 };
+}
 
 export const Stopped: MessageFns<Stopped> = {
   encode(message: Stopped, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1981,11 +2029,9 @@ export const Stopped: MessageFns<Stopped> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { seenEpoch: 0 } as any;
+      const message = createBaseStopped() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -2008,6 +2054,10 @@ export const Stopped: MessageFns<Stopped> = {
   },
 };
 
+function createBaseInspectRequest(): InspectRequest {
+  return { hash: false };
+}
+
 export const InspectRequest: MessageFns<InspectRequest> = {
   encode(message: InspectRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.hash !== false) {
@@ -2025,11 +2075,9 @@ export const InspectRequest: MessageFns<InspectRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { hash: false } as any;
+      const message = createBaseInspectRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -2051,6 +2099,29 @@ export const InspectRequest: MessageFns<InspectRequest> = {
     }
   },
 };
+
+function createBaseInspectResponse(): InspectResponse {
+  return {
+    node: undefined,
+    seen: undefined,
+    activeEpoch: 0,
+    last: undefined,
+    synced: undefined,
+    watermark: undefined,
+    authority: false,
+    hasReadLease: false,
+    queriesAnswered: 0,
+    queriesSent: 0,
+    stateHash: "",
+    reads: 0,
+    writes: 0,
+    syncedBatches: 0,
+    entriesAppended: 0,
+    linkMessages: 0,
+    entriesForwarded: 0,
+    hashedAt: undefined,
+  };
+}
 
 export const InspectResponse: MessageFns<InspectResponse> = {
   encode(message: InspectResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -2120,30 +2191,9 @@ export const InspectResponse: MessageFns<InspectResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {
-        node: undefined,
-        seen: undefined,
-        activeEpoch: 0,
-        last: undefined,
-        synced: undefined,
-        watermark: undefined,
-        authority: false,
-        hasReadLease: false,
-        queriesAnswered: 0,
-        queriesSent: 0,
-        stateHash: "",
-        reads: 0,
-        writes: 0,
-        syncedBatches: 0,
-        entriesAppended: 0,
-        linkMessages: 0,
-        entriesForwarded: 0,
-        hashedAt: undefined,
-      } as any;
+      const message = createBaseInspectResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {

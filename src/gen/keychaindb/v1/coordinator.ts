@@ -938,6 +938,21 @@ export interface DisputeStatus {
   readonly rivals: readonly string[];
 }
 
+function createBaseMember(): Member {
+  return {
+    id: "",
+    incarnation: 0,
+    address: "",
+    state: 0,
+    storeId: noBytes,
+    since: 0,
+    drained: false,
+    spare: false,
+    note: "",
+    zone: undefined,
+  };
+}
+
 export const Member: MessageFns<Member> = {
   encode(message: Member, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "") {
@@ -982,22 +997,9 @@ export const Member: MessageFns<Member> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {
-        id: "",
-        incarnation: 0,
-        address: "",
-        state: 0,
-        storeId: noBytes,
-        since: 0,
-        drained: false,
-        spare: false,
-        note: "",
-        zone: undefined,
-      } as any;
+      const message = createBaseMember() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1092,6 +1094,27 @@ export const Member: MessageFns<Member> = {
   },
 };
 
+function createBaseView(): View {
+  return {
+    chainId: 0,
+    epoch: 0,
+    lineage: 0,
+    clusterId: noBytes,
+    members: [],
+    others: [],
+    length: 0,
+    records: 0,
+    recoveredEpoch: undefined,
+    strictFlags: undefined,
+    restoredFrom: undefined,
+    recoveredFrom: undefined,
+    minCopies: undefined,
+    minCopiesOverride: undefined,
+    ofServers: undefined,
+    eligible: undefined,
+  };
+}
+
 export const View: MessageFns<View> = {
   encode(message: View, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.chainId !== 0) {
@@ -1154,28 +1177,9 @@ export const View: MessageFns<View> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {
-        chainId: 0,
-        epoch: 0,
-        lineage: 0,
-        clusterId: noBytes,
-        members: [],
-        others: [],
-        length: 0,
-        records: 0,
-        recoveredEpoch: undefined,
-        strictFlags: undefined,
-        restoredFrom: undefined,
-        recoveredFrom: undefined,
-        minCopies: undefined,
-        minCopiesOverride: undefined,
-        ofServers: undefined,
-        eligible: undefined,
-      } as any;
+      const message = createBaseView() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1318,6 +1322,10 @@ export const View: MessageFns<View> = {
   },
 };
 
+function createBaseEligibleStores(): EligibleStores {
+  return { stores: [], isNewChain: false };
+}
+
 export const EligibleStores: MessageFns<EligibleStores> = {
   encode(message: EligibleStores, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.stores) {
@@ -1338,11 +1346,9 @@ export const EligibleStores: MessageFns<EligibleStores> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { stores: [], isNewChain: false } as any;
+      const message = createBaseEligibleStores() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1373,6 +1379,10 @@ export const EligibleStores: MessageFns<EligibleStores> = {
   },
 };
 
+function createBaseEligibleStore(): EligibleStore {
+  return { id: "", storeId: noBytes };
+}
+
 export const EligibleStore: MessageFns<EligibleStore> = {
   encode(message: EligibleStore, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "") {
@@ -1393,11 +1403,9 @@ export const EligibleStore: MessageFns<EligibleStore> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { id: "", storeId: noBytes } as any;
+      const message = createBaseEligibleStore() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1428,6 +1436,10 @@ export const EligibleStore: MessageFns<EligibleStore> = {
   },
 };
 
+function createBasePredecessors(): Predecessors {
+  return { clusterIds: [], recoveries: [] };
+}
+
 export const Predecessors: MessageFns<Predecessors> = {
   encode(message: Predecessors, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.clusterIds) {
@@ -1448,11 +1460,9 @@ export const Predecessors: MessageFns<Predecessors> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { clusterIds: [], recoveries: [] } as any;
+      const message = createBasePredecessors() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1483,6 +1493,10 @@ export const Predecessors: MessageFns<Predecessors> = {
   },
 };
 
+function createBasePastRecovery(): PastRecovery {
+  return { clusterId: noBytes, at: 0, storeId: noBytes, last: undefined };
+}
+
 export const PastRecovery: MessageFns<PastRecovery> = {
   encode(message: PastRecovery, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.clusterId.length !== 0) {
@@ -1509,11 +1523,9 @@ export const PastRecovery: MessageFns<PastRecovery> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { clusterId: noBytes, at: 0, storeId: noBytes, last: undefined } as any;
+      const message = createBasePastRecovery() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1560,6 +1572,10 @@ export const PastRecovery: MessageFns<PastRecovery> = {
   },
 };
 
+function createBaseGetMembersRequest(): GetMembersRequest {
+  return { stale: false };
+}
+
 export const GetMembersRequest: MessageFns<GetMembersRequest> = {
   encode(message: GetMembersRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.stale !== false) {
@@ -1577,11 +1593,9 @@ export const GetMembersRequest: MessageFns<GetMembersRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { stale: false } as any;
+      const message = createBaseGetMembersRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1604,6 +1618,10 @@ export const GetMembersRequest: MessageFns<GetMembersRequest> = {
   },
 };
 
+function createBaseGetMembersResponse(): GetMembersResponse {
+  return { view: undefined };
+}
+
 export const GetMembersResponse: MessageFns<GetMembersResponse> = {
   encode(message: GetMembersResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.view !== undefined) {
@@ -1621,11 +1639,9 @@ export const GetMembersResponse: MessageFns<GetMembersResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { view: undefined } as any;
+      const message = createBaseGetMembersResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1647,6 +1663,10 @@ export const GetMembersResponse: MessageFns<GetMembersResponse> = {
     }
   },
 };
+
+function createBaseAddMemberRequest(): AddMemberRequest {
+  return { id: "", address: "", expectedEpoch: 0, spare: false };
+}
 
 export const AddMemberRequest: MessageFns<AddMemberRequest> = {
   encode(message: AddMemberRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1674,11 +1694,9 @@ export const AddMemberRequest: MessageFns<AddMemberRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { id: "", address: "", expectedEpoch: 0, spare: false } as any;
+      const message = createBaseAddMemberRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1725,6 +1743,10 @@ export const AddMemberRequest: MessageFns<AddMemberRequest> = {
   },
 };
 
+function createBaseAddMemberResponse(): AddMemberResponse {
+  return {};
+}
+
 export const AddMemberResponse: MessageFns<AddMemberResponse> = {
   encode(_: AddMemberResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -1739,11 +1761,9 @@ export const AddMemberResponse: MessageFns<AddMemberResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBaseAddMemberResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -1757,6 +1777,10 @@ export const AddMemberResponse: MessageFns<AddMemberResponse> = {
     }
   },
 };
+
+function createBaseRemoveMemberRequest(): RemoveMemberRequest {
+  return { id: "", expectedEpoch: 0 };
+}
 
 export const RemoveMemberRequest: MessageFns<RemoveMemberRequest> = {
   encode(message: RemoveMemberRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1778,11 +1802,9 @@ export const RemoveMemberRequest: MessageFns<RemoveMemberRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { id: "", expectedEpoch: 0 } as any;
+      const message = createBaseRemoveMemberRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1813,6 +1835,10 @@ export const RemoveMemberRequest: MessageFns<RemoveMemberRequest> = {
   },
 };
 
+function createBaseRemoveMemberResponse(): RemoveMemberResponse {
+  return {};
+}
+
 export const RemoveMemberResponse: MessageFns<RemoveMemberResponse> = {
   encode(_: RemoveMemberResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -1827,11 +1853,9 @@ export const RemoveMemberResponse: MessageFns<RemoveMemberResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBaseRemoveMemberResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -1845,6 +1869,10 @@ export const RemoveMemberResponse: MessageFns<RemoveMemberResponse> = {
     }
   },
 };
+
+function createBaseDrainMemberRequest(): DrainMemberRequest {
+  return { id: "", expectedEpoch: 0 };
+}
 
 export const DrainMemberRequest: MessageFns<DrainMemberRequest> = {
   encode(message: DrainMemberRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1866,11 +1894,9 @@ export const DrainMemberRequest: MessageFns<DrainMemberRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { id: "", expectedEpoch: 0 } as any;
+      const message = createBaseDrainMemberRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1901,6 +1927,10 @@ export const DrainMemberRequest: MessageFns<DrainMemberRequest> = {
   },
 };
 
+function createBaseDrainMemberResponse(): DrainMemberResponse {
+  return {};
+}
+
 export const DrainMemberResponse: MessageFns<DrainMemberResponse> = {
   encode(_: DrainMemberResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -1915,11 +1945,9 @@ export const DrainMemberResponse: MessageFns<DrainMemberResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBaseDrainMemberResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -1933,6 +1961,10 @@ export const DrainMemberResponse: MessageFns<DrainMemberResponse> = {
     }
   },
 };
+
+function createBaseReorderChainRequest(): ReorderChainRequest {
+  return { ids: [], expectedEpoch: 0 };
+}
 
 export const ReorderChainRequest: MessageFns<ReorderChainRequest> = {
   encode(message: ReorderChainRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1954,11 +1986,9 @@ export const ReorderChainRequest: MessageFns<ReorderChainRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { ids: [], expectedEpoch: 0 } as any;
+      const message = createBaseReorderChainRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1989,6 +2019,10 @@ export const ReorderChainRequest: MessageFns<ReorderChainRequest> = {
   },
 };
 
+function createBaseReorderChainResponse(): ReorderChainResponse {
+  return {};
+}
+
 export const ReorderChainResponse: MessageFns<ReorderChainResponse> = {
   encode(_: ReorderChainResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -2003,11 +2037,9 @@ export const ReorderChainResponse: MessageFns<ReorderChainResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBaseReorderChainResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -2021,6 +2053,10 @@ export const ReorderChainResponse: MessageFns<ReorderChainResponse> = {
     }
   },
 };
+
+function createBaseRecoverChainRequest(): RecoverChainRequest {
+  return { id: "", lostIds: [], expectedEpoch: 0 };
+}
 
 export const RecoverChainRequest: MessageFns<RecoverChainRequest> = {
   encode(message: RecoverChainRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -2045,11 +2081,9 @@ export const RecoverChainRequest: MessageFns<RecoverChainRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { id: "", lostIds: [], expectedEpoch: 0 } as any;
+      const message = createBaseRecoverChainRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -2088,6 +2122,10 @@ export const RecoverChainRequest: MessageFns<RecoverChainRequest> = {
   },
 };
 
+function createBaseRecoverChainResponse(): RecoverChainResponse {
+  return {};
+}
+
 export const RecoverChainResponse: MessageFns<RecoverChainResponse> = {
   encode(_: RecoverChainResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -2102,11 +2140,9 @@ export const RecoverChainResponse: MessageFns<RecoverChainResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBaseRecoverChainResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -2120,6 +2156,10 @@ export const RecoverChainResponse: MessageFns<RecoverChainResponse> = {
     }
   },
 };
+
+function createBaseChooseCopyRequest(): ChooseCopyRequest {
+  return { id: "", expectedEpoch: 0 };
+}
 
 export const ChooseCopyRequest: MessageFns<ChooseCopyRequest> = {
   encode(message: ChooseCopyRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -2141,11 +2181,9 @@ export const ChooseCopyRequest: MessageFns<ChooseCopyRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { id: "", expectedEpoch: 0 } as any;
+      const message = createBaseChooseCopyRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -2176,6 +2214,10 @@ export const ChooseCopyRequest: MessageFns<ChooseCopyRequest> = {
   },
 };
 
+function createBaseChooseCopyResponse(): ChooseCopyResponse {
+  return {};
+}
+
 export const ChooseCopyResponse: MessageFns<ChooseCopyResponse> = {
   encode(_: ChooseCopyResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -2190,11 +2232,9 @@ export const ChooseCopyResponse: MessageFns<ChooseCopyResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBaseChooseCopyResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -2208,6 +2248,10 @@ export const ChooseCopyResponse: MessageFns<ChooseCopyResponse> = {
     }
   },
 };
+
+function createBaseSetChainLengthRequest(): SetChainLengthRequest {
+  return { length: 0, expectedEpoch: 0 };
+}
 
 export const SetChainLengthRequest: MessageFns<SetChainLengthRequest> = {
   encode(message: SetChainLengthRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -2229,11 +2273,9 @@ export const SetChainLengthRequest: MessageFns<SetChainLengthRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { length: 0, expectedEpoch: 0 } as any;
+      const message = createBaseSetChainLengthRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -2264,6 +2306,10 @@ export const SetChainLengthRequest: MessageFns<SetChainLengthRequest> = {
   },
 };
 
+function createBaseSetChainLengthResponse(): SetChainLengthResponse {
+  return {};
+}
+
 export const SetChainLengthResponse: MessageFns<SetChainLengthResponse> = {
   encode(_: SetChainLengthResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -2278,11 +2324,9 @@ export const SetChainLengthResponse: MessageFns<SetChainLengthResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBaseSetChainLengthResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -2296,6 +2340,10 @@ export const SetChainLengthResponse: MessageFns<SetChainLengthResponse> = {
     }
   },
 };
+
+function createBaseSetMinCopiesRequest(): SetMinCopiesRequest {
+  return { count: 0, expectedEpoch: 0 };
+}
 
 export const SetMinCopiesRequest: MessageFns<SetMinCopiesRequest> = {
   encode(message: SetMinCopiesRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -2317,11 +2365,9 @@ export const SetMinCopiesRequest: MessageFns<SetMinCopiesRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { count: 0, expectedEpoch: 0 } as any;
+      const message = createBaseSetMinCopiesRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -2352,6 +2398,10 @@ export const SetMinCopiesRequest: MessageFns<SetMinCopiesRequest> = {
   },
 };
 
+function createBaseSetMinCopiesResponse(): SetMinCopiesResponse {
+  return {};
+}
+
 export const SetMinCopiesResponse: MessageFns<SetMinCopiesResponse> = {
   encode(_: SetMinCopiesResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -2366,11 +2416,9 @@ export const SetMinCopiesResponse: MessageFns<SetMinCopiesResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBaseSetMinCopiesResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -2384,6 +2432,10 @@ export const SetMinCopiesResponse: MessageFns<SetMinCopiesResponse> = {
     }
   },
 };
+
+function createBaseJoinClusterRequest(): JoinClusterRequest {
+  return { id: "", address: "" };
+}
 
 export const JoinClusterRequest: MessageFns<JoinClusterRequest> = {
   encode(message: JoinClusterRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -2405,11 +2457,9 @@ export const JoinClusterRequest: MessageFns<JoinClusterRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { id: "", address: "" } as any;
+      const message = createBaseJoinClusterRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -2440,6 +2490,10 @@ export const JoinClusterRequest: MessageFns<JoinClusterRequest> = {
   },
 };
 
+function createBaseJoinClusterResponse(): JoinClusterResponse {
+  return {};
+}
+
 export const JoinClusterResponse: MessageFns<JoinClusterResponse> = {
   encode(_: JoinClusterResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -2454,11 +2508,9 @@ export const JoinClusterResponse: MessageFns<JoinClusterResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBaseJoinClusterResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -2472,6 +2524,10 @@ export const JoinClusterResponse: MessageFns<JoinClusterResponse> = {
     }
   },
 };
+
+function createBaseRemoveFromClusterRequest(): RemoveFromClusterRequest {
+  return { id: "" };
+}
 
 export const RemoveFromClusterRequest: MessageFns<RemoveFromClusterRequest> = {
   encode(message: RemoveFromClusterRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -2490,11 +2546,9 @@ export const RemoveFromClusterRequest: MessageFns<RemoveFromClusterRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { id: "" } as any;
+      const message = createBaseRemoveFromClusterRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -2517,6 +2571,10 @@ export const RemoveFromClusterRequest: MessageFns<RemoveFromClusterRequest> = {
   },
 };
 
+function createBaseRemoveFromClusterResponse(): RemoveFromClusterResponse {
+  return {};
+}
+
 export const RemoveFromClusterResponse: MessageFns<RemoveFromClusterResponse> = {
   encode(_: RemoveFromClusterResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -2531,11 +2589,9 @@ export const RemoveFromClusterResponse: MessageFns<RemoveFromClusterResponse> = 
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBaseRemoveFromClusterResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -2549,6 +2605,10 @@ export const RemoveFromClusterResponse: MessageFns<RemoveFromClusterResponse> = 
     }
   },
 };
+
+function createBaseTransferLeadershipRequest(): TransferLeadershipRequest {
+  return { id: "" };
+}
 
 export const TransferLeadershipRequest: MessageFns<TransferLeadershipRequest> = {
   encode(message: TransferLeadershipRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -2567,11 +2627,9 @@ export const TransferLeadershipRequest: MessageFns<TransferLeadershipRequest> = 
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { id: "" } as any;
+      const message = createBaseTransferLeadershipRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -2594,6 +2652,10 @@ export const TransferLeadershipRequest: MessageFns<TransferLeadershipRequest> = 
   },
 };
 
+function createBaseTransferLeadershipResponse(): TransferLeadershipResponse {
+  return { leader: "" };
+}
+
 export const TransferLeadershipResponse: MessageFns<TransferLeadershipResponse> = {
   encode(message: TransferLeadershipResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.leader !== "") {
@@ -2611,11 +2673,9 @@ export const TransferLeadershipResponse: MessageFns<TransferLeadershipResponse> 
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { leader: "" } as any;
+      const message = createBaseTransferLeadershipResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -2638,6 +2698,10 @@ export const TransferLeadershipResponse: MessageFns<TransferLeadershipResponse> 
   },
 };
 
+function createBaseChainStatusRequest(): ChainStatusRequest {
+  return {};
+}
+
 export const ChainStatusRequest: MessageFns<ChainStatusRequest> = {
   encode(_: ChainStatusRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -2652,11 +2716,9 @@ export const ChainStatusRequest: MessageFns<ChainStatusRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBaseChainStatusRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -2670,6 +2732,10 @@ export const ChainStatusRequest: MessageFns<ChainStatusRequest> = {
     }
   },
 };
+
+function createBaseChainStatusResponse(): ChainStatusResponse {
+  return { view: undefined, nodes: [], refused: [], clientAuthUnset: undefined, strangers: [] };
+}
 
 export const ChainStatusResponse: MessageFns<ChainStatusResponse> = {
   encode(message: ChainStatusResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -2700,11 +2766,9 @@ export const ChainStatusResponse: MessageFns<ChainStatusResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { view: undefined, nodes: [], refused: [], clientAuthUnset: undefined, strangers: [] } as any;
+      const message = createBaseChainStatusResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -2759,6 +2823,10 @@ export const ChainStatusResponse: MessageFns<ChainStatusResponse> = {
   },
 };
 
+function createBaseStranger(): Stranger {
+  return { process: "", address: "", cluster: "" };
+}
+
 export const Stranger: MessageFns<Stranger> = {
   encode(message: Stranger, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.process !== "") {
@@ -2782,11 +2850,9 @@ export const Stranger: MessageFns<Stranger> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { process: "", address: "", cluster: "" } as any;
+      const message = createBaseStranger() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -2825,6 +2891,10 @@ export const Stranger: MessageFns<Stranger> = {
   },
 };
 
+function createBaseRefusedProcess(): RefusedProcess {
+  return { process: "", version: "", message: "", remedy: "" };
+}
+
 export const RefusedProcess: MessageFns<RefusedProcess> = {
   encode(message: RefusedProcess, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.process !== "") {
@@ -2851,11 +2921,9 @@ export const RefusedProcess: MessageFns<RefusedProcess> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { process: "", version: "", message: "", remedy: "" } as any;
+      const message = createBaseRefusedProcess() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -2901,6 +2969,36 @@ export const RefusedProcess: MessageFns<RefusedProcess> = {
     }
   },
 };
+
+function createBaseNodeStatus(): NodeStatus {
+  return {
+    id: "",
+    incarnation: 0,
+    silentMs: 0,
+    activeEpoch: 0,
+    index: 0,
+    watermark: 0,
+    revision: 0,
+    lag: 0,
+    stagedKeys: 0,
+    readLeaseMs: 0,
+    bootWaitMs: 0,
+    silentPeers: [],
+    version: "",
+    damage: "",
+    outlier: "",
+    comparedIndex: 0,
+    stuckMs: 0,
+    idleMs: 0,
+    vitals: undefined,
+    slow: undefined,
+    replica: undefined,
+    store: undefined,
+    health: undefined,
+    wallMs: undefined,
+    clockAheadMs: undefined,
+  };
+}
 
 export const NodeStatus: MessageFns<NodeStatus> = {
   encode(message: NodeStatus, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -2991,37 +3089,9 @@ export const NodeStatus: MessageFns<NodeStatus> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {
-        id: "",
-        incarnation: 0,
-        silentMs: 0,
-        activeEpoch: 0,
-        index: 0,
-        watermark: 0,
-        revision: 0,
-        lag: 0,
-        stagedKeys: 0,
-        readLeaseMs: 0,
-        bootWaitMs: 0,
-        silentPeers: [],
-        version: "",
-        damage: "",
-        outlier: "",
-        comparedIndex: 0,
-        stuckMs: 0,
-        idleMs: 0,
-        vitals: undefined,
-        slow: undefined,
-        replica: undefined,
-        store: undefined,
-        health: undefined,
-        wallMs: undefined,
-        clockAheadMs: undefined,
-      } as any;
+      const message = createBaseNodeStatus() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -3236,6 +3306,10 @@ export const NodeStatus: MessageFns<NodeStatus> = {
   },
 };
 
+function createBaseProcessHealth(): ProcessHealth {
+  return { connections: 0, connectionsMax: 0, heapBytes: 0, heapBytesMax: 0, certificateFrom: 0, certificateTo: 0 };
+}
+
 export const ProcessHealth: MessageFns<ProcessHealth> = {
   encode(message: ProcessHealth, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.connections !== 0) {
@@ -3268,11 +3342,9 @@ export const ProcessHealth: MessageFns<ProcessHealth> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { connections: 0, connectionsMax: 0, heapBytes: 0, heapBytesMax: 0, certificateFrom: 0, certificateTo: 0 } as any;
+      const message = createBaseProcessHealth() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -3335,6 +3407,10 @@ export const ProcessHealth: MessageFns<ProcessHealth> = {
   },
 };
 
+function createBaseReplicaStatus(): ReplicaStatus {
+  return { current: false, source: "" };
+}
+
 export const ReplicaStatus: MessageFns<ReplicaStatus> = {
   encode(message: ReplicaStatus, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.current !== false) {
@@ -3355,11 +3431,9 @@ export const ReplicaStatus: MessageFns<ReplicaStatus> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { current: false, source: "" } as any;
+      const message = createBaseReplicaStatus() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -3390,6 +3464,10 @@ export const ReplicaStatus: MessageFns<ReplicaStatus> = {
   },
 };
 
+function createBaseSlowness(): Slowness {
+  return { cause: "", delayMs: 0, othersMs: 0, probationSeconds: 0 };
+}
+
 export const Slowness: MessageFns<Slowness> = {
   encode(message: Slowness, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.cause !== "") {
@@ -3416,11 +3494,9 @@ export const Slowness: MessageFns<Slowness> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { cause: "", delayMs: 0, othersMs: 0, probationSeconds: 0 } as any;
+      const message = createBaseSlowness() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -3466,6 +3542,39 @@ export const Slowness: MessageFns<Slowness> = {
     }
   },
 };
+
+function createBaseNodeVitals(): NodeVitals {
+  return {
+    diskFreeBytes: 0,
+    diskTotalBytes: 0,
+    uptimeMs: 0,
+    residentBytes: 0,
+    syncMs: 0,
+    syncIsRecent: false,
+    roundTrips: [],
+    tickGapMs: 0,
+    busy: false,
+    pauses: 0,
+    pauseMs: 0,
+    syncPeakMs: 0,
+    throttled: false,
+    diskRoomBytes: undefined,
+    noSpace: "",
+    noSpaceCause: undefined,
+    life: undefined,
+    engine: undefined,
+    dataBytes: 0,
+    quotaBytes: 0,
+    transferShare: undefined,
+    catchUpLeftMs: undefined,
+    standby: undefined,
+    standbyLagAgeMs: undefined,
+    clientAuthUnset: undefined,
+    archive: undefined,
+    links: undefined,
+    stalledMs: undefined,
+  };
+}
 
 export const NodeVitals: MessageFns<NodeVitals> = {
   encode(message: NodeVitals, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -3565,40 +3674,9 @@ export const NodeVitals: MessageFns<NodeVitals> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {
-        diskFreeBytes: 0,
-        diskTotalBytes: 0,
-        uptimeMs: 0,
-        residentBytes: 0,
-        syncMs: 0,
-        syncIsRecent: false,
-        roundTrips: [],
-        tickGapMs: 0,
-        busy: false,
-        pauses: 0,
-        pauseMs: 0,
-        syncPeakMs: 0,
-        throttled: false,
-        diskRoomBytes: undefined,
-        noSpace: "",
-        noSpaceCause: undefined,
-        life: undefined,
-        engine: undefined,
-        dataBytes: 0,
-        quotaBytes: 0,
-        transferShare: undefined,
-        catchUpLeftMs: undefined,
-        standby: undefined,
-        standbyLagAgeMs: undefined,
-        clientAuthUnset: undefined,
-        archive: undefined,
-        links: undefined,
-        stalledMs: undefined,
-      } as any;
+      const message = createBaseNodeVitals() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -3837,6 +3915,10 @@ export const NodeVitals: MessageFns<NodeVitals> = {
   },
 };
 
+function createBaseServerLife(): ServerLife {
+  return { copies: [], rivals: [], replacedAt: 0 };
+}
+
 export const ServerLife: MessageFns<ServerLife> = {
   encode(message: ServerLife, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.copies) {
@@ -3860,11 +3942,9 @@ export const ServerLife: MessageFns<ServerLife> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { copies: [], rivals: [], replacedAt: 0 } as any;
+      const message = createBaseServerLife() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -3903,6 +3983,10 @@ export const ServerLife: MessageFns<ServerLife> = {
   },
 };
 
+function createBaseQuarantineStatus(): QuarantineStatus {
+  return { dir: "", reason: "", at: 0, bytes: 0, clusterId: "", lineage: 0, mayHoldLostWrites: false };
+}
+
 export const QuarantineStatus: MessageFns<QuarantineStatus> = {
   encode(message: QuarantineStatus, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.dir !== "") {
@@ -3938,11 +4022,9 @@ export const QuarantineStatus: MessageFns<QuarantineStatus> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { dir: "", reason: "", at: 0, bytes: 0, clusterId: "", lineage: 0, mayHoldLostWrites: false } as any;
+      const message = createBaseQuarantineStatus() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -4013,6 +4095,10 @@ export const QuarantineStatus: MessageFns<QuarantineStatus> = {
   },
 };
 
+function createBaseLinkReports(): LinkReports {
+  return { peers: [] };
+}
+
 export const LinkReports: MessageFns<LinkReports> = {
   encode(message: LinkReports, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.peers) {
@@ -4030,11 +4116,9 @@ export const LinkReports: MessageFns<LinkReports> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { peers: [] } as any;
+      const message = createBaseLinkReports() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -4056,6 +4140,10 @@ export const LinkReports: MessageFns<LinkReports> = {
     }
   },
 };
+
+function createBaseLinkReport(): LinkReport {
+  return { peer: "", symptom: 0, symptomMs: 0, proofMs: 0 };
+}
 
 export const LinkReport: MessageFns<LinkReport> = {
   encode(message: LinkReport, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -4083,11 +4171,9 @@ export const LinkReport: MessageFns<LinkReport> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { peer: "", symptom: 0, symptomMs: 0, proofMs: 0 } as any;
+      const message = createBaseLinkReport() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -4134,6 +4220,10 @@ export const LinkReport: MessageFns<LinkReport> = {
   },
 };
 
+function createBaseArchiveVitals(): ArchiveVitals {
+  return { url: "", shipping: undefined, unreadable: undefined };
+}
+
 export const ArchiveVitals: MessageFns<ArchiveVitals> = {
   encode(message: ArchiveVitals, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.url !== "") {
@@ -4157,11 +4247,9 @@ export const ArchiveVitals: MessageFns<ArchiveVitals> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { url: "", shipping: undefined, unreadable: undefined } as any;
+      const message = createBaseArchiveVitals() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -4199,6 +4287,19 @@ export const ArchiveVitals: MessageFns<ArchiveVitals> = {
     }
   },
 };
+
+function createBaseShippingStatus(): ShippingStatus {
+  return {
+    timeline: "",
+    revision: undefined,
+    newestAt: undefined,
+    snapshotAt: undefined,
+    lagMs: 0,
+    gaps: 0,
+    error: "",
+    missingKey: undefined,
+  };
+}
 
 export const ShippingStatus: MessageFns<ShippingStatus> = {
   encode(message: ShippingStatus, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -4238,20 +4339,9 @@ export const ShippingStatus: MessageFns<ShippingStatus> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {
-        timeline: "",
-        revision: undefined,
-        newestAt: undefined,
-        snapshotAt: undefined,
-        lagMs: 0,
-        gaps: 0,
-        error: "",
-        missingKey: undefined,
-      } as any;
+      const message = createBaseShippingStatus() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -4330,6 +4420,10 @@ export const ShippingStatus: MessageFns<ShippingStatus> = {
   },
 };
 
+function createBaseRoundTrip(): RoundTrip {
+  return { peer: "", ms: 0 };
+}
+
 export const RoundTrip: MessageFns<RoundTrip> = {
   encode(message: RoundTrip, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.peer !== "") {
@@ -4350,11 +4444,9 @@ export const RoundTrip: MessageFns<RoundTrip> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { peer: "", ms: 0 } as any;
+      const message = createBaseRoundTrip() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -4385,6 +4477,10 @@ export const RoundTrip: MessageFns<RoundTrip> = {
   },
 };
 
+function createBaseClusterStatusRequest(): ClusterStatusRequest {
+  return { local: false, caller: undefined };
+}
+
 export const ClusterStatusRequest: MessageFns<ClusterStatusRequest> = {
   encode(message: ClusterStatusRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.local !== false) {
@@ -4405,11 +4501,9 @@ export const ClusterStatusRequest: MessageFns<ClusterStatusRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { local: false, caller: undefined } as any;
+      const message = createBaseClusterStatusRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -4440,6 +4534,10 @@ export const ClusterStatusRequest: MessageFns<ClusterStatusRequest> = {
   },
 };
 
+function createBaseCoordinatorProcess(): CoordinatorProcess {
+  return { id: "", nonce: noBytes, place: "" };
+}
+
 export const CoordinatorProcess: MessageFns<CoordinatorProcess> = {
   encode(message: CoordinatorProcess, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "") {
@@ -4463,11 +4561,9 @@ export const CoordinatorProcess: MessageFns<CoordinatorProcess> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { id: "", nonce: noBytes, place: "" } as any;
+      const message = createBaseCoordinatorProcess() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -4506,6 +4602,10 @@ export const CoordinatorProcess: MessageFns<CoordinatorProcess> = {
   },
 };
 
+function createBaseClusterStatusResponse(): ClusterStatusResponse {
+  return { members: {}, leader: "", term: 0, coordinators: [], heard: [], isCopy: undefined, standby: undefined };
+}
+
 export const ClusterStatusResponse: MessageFns<ClusterStatusResponse> = {
   encode(message: ClusterStatusResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     globalThis.Object.entries(message.members).forEach(([key, value]: [string, string]) => {
@@ -4541,11 +4641,9 @@ export const ClusterStatusResponse: MessageFns<ClusterStatusResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { members: {}, leader: "", term: 0, coordinators: [], heard: [], isCopy: undefined, standby: undefined } as any;
+      const message = createBaseClusterStatusResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -4619,6 +4717,10 @@ export const ClusterStatusResponse: MessageFns<ClusterStatusResponse> = {
   },
 };
 
+function createBaseClusterStatusResponse_MembersEntry(): ClusterStatusResponse_MembersEntry {
+  return { key: "", value: "" };
+}
+
 export const ClusterStatusResponse_MembersEntry: MessageFns<ClusterStatusResponse_MembersEntry> = {
   encode(message: ClusterStatusResponse_MembersEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key !== "") {
@@ -4639,11 +4741,9 @@ export const ClusterStatusResponse_MembersEntry: MessageFns<ClusterStatusRespons
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { key: "", value: "" } as any;
+      const message = createBaseClusterStatusResponse_MembersEntry() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -4673,6 +4773,28 @@ export const ClusterStatusResponse_MembersEntry: MessageFns<ClusterStatusRespons
     }
   },
 };
+
+function createBaseCoordinatorStatus(): CoordinatorStatus {
+  return {
+    id: "",
+    address: "",
+    learner: false,
+    answered: false,
+    role: "",
+    term: 0,
+    leader: "",
+    commit: 0,
+    applied: 0,
+    last: 0,
+    first: 0,
+    snapshot: 0,
+    lag: 0,
+    version: "",
+    copy: undefined,
+    node: undefined,
+    neverJoined: [],
+  };
+}
 
 export const CoordinatorStatus: MessageFns<CoordinatorStatus> = {
   encode(message: CoordinatorStatus, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -4739,29 +4861,9 @@ export const CoordinatorStatus: MessageFns<CoordinatorStatus> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {
-        id: "",
-        address: "",
-        learner: false,
-        answered: false,
-        role: "",
-        term: 0,
-        leader: "",
-        commit: 0,
-        applied: 0,
-        last: 0,
-        first: 0,
-        snapshot: 0,
-        lag: 0,
-        version: "",
-        copy: undefined,
-        node: undefined,
-        neverJoined: [],
-      } as any;
+      const message = createBaseCoordinatorStatus() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -4912,6 +5014,10 @@ export const CoordinatorStatus: MessageFns<CoordinatorStatus> = {
   },
 };
 
+function createBaseSnapshotClusterRequest(): SnapshotClusterRequest {
+  return {};
+}
+
 export const SnapshotClusterRequest: MessageFns<SnapshotClusterRequest> = {
   encode(_: SnapshotClusterRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -4926,11 +5032,9 @@ export const SnapshotClusterRequest: MessageFns<SnapshotClusterRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBaseSnapshotClusterRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -4944,6 +5048,10 @@ export const SnapshotClusterRequest: MessageFns<SnapshotClusterRequest> = {
     }
   },
 };
+
+function createBaseSnapshotClusterResponse(): SnapshotClusterResponse {
+  return { snapshot: undefined, clusterId: noBytes };
+}
 
 export const SnapshotClusterResponse: MessageFns<SnapshotClusterResponse> = {
   encode(message: SnapshotClusterResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -4965,11 +5073,9 @@ export const SnapshotClusterResponse: MessageFns<SnapshotClusterResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { snapshot: undefined, clusterId: noBytes } as any;
+      const message = createBaseSnapshotClusterResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -5000,6 +5106,10 @@ export const SnapshotClusterResponse: MessageFns<SnapshotClusterResponse> = {
   },
 };
 
+function createBaseWatchViewsRequest(): WatchViewsRequest {
+  return {};
+}
+
 export const WatchViewsRequest: MessageFns<WatchViewsRequest> = {
   encode(_: WatchViewsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -5014,11 +5124,9 @@ export const WatchViewsRequest: MessageFns<WatchViewsRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBaseWatchViewsRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -5032,6 +5140,47 @@ export const WatchViewsRequest: MessageFns<WatchViewsRequest> = {
     }
   },
 };
+
+function createBaseNodeHeartbeat(): NodeHeartbeat {
+  return {
+    chainId: 0,
+    clusterId: noBytes,
+    lineage: 0,
+    id: "",
+    incarnation: 0,
+    storeId: noBytes,
+    address: "",
+    seenEpoch: 0,
+    activeEpoch: 0,
+    last: undefined,
+    watermark: undefined,
+    incomplete: false,
+    silentPeers: [],
+    join: false,
+    report: undefined,
+    bootWaitMs: 0,
+    stagedKeys: 0,
+    readLeaseMs: 0,
+    version: "",
+    process: 0,
+    stuckMs: 0,
+    damage: "",
+    outlier: "",
+    comparedIndex: 0,
+    records: 0,
+    servedEpoch: 0,
+    revision: 0,
+    lateMs: 0,
+    vitals: undefined,
+    spare: undefined,
+    zone: undefined,
+    replica: undefined,
+    health: undefined,
+    wallMs: undefined,
+    clockCorrectionMs: undefined,
+    store: undefined,
+  };
+}
 
 export const NodeHeartbeat: MessageFns<NodeHeartbeat> = {
   encode(message: NodeHeartbeat, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -5155,48 +5304,9 @@ export const NodeHeartbeat: MessageFns<NodeHeartbeat> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {
-        chainId: 0,
-        clusterId: noBytes,
-        lineage: 0,
-        id: "",
-        incarnation: 0,
-        storeId: noBytes,
-        address: "",
-        seenEpoch: 0,
-        activeEpoch: 0,
-        last: undefined,
-        watermark: undefined,
-        incomplete: false,
-        silentPeers: [],
-        join: false,
-        report: undefined,
-        bootWaitMs: 0,
-        stagedKeys: 0,
-        readLeaseMs: 0,
-        version: "",
-        process: 0,
-        stuckMs: 0,
-        damage: "",
-        outlier: "",
-        comparedIndex: 0,
-        records: 0,
-        servedEpoch: 0,
-        revision: 0,
-        lateMs: 0,
-        vitals: undefined,
-        spare: undefined,
-        zone: undefined,
-        replica: undefined,
-        health: undefined,
-        wallMs: undefined,
-        clockCorrectionMs: undefined,
-        store: undefined,
-      } as any;
+      const message = createBaseNodeHeartbeat() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -5499,6 +5609,10 @@ export const NodeHeartbeat: MessageFns<NodeHeartbeat> = {
   },
 };
 
+function createBaseJoinReport(): JoinReport {
+  return { epoch: 0, id: "", incarnation: 0, next: 0 };
+}
+
 export const JoinReport: MessageFns<JoinReport> = {
   encode(message: JoinReport, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.epoch !== 0) {
@@ -5525,11 +5639,9 @@ export const JoinReport: MessageFns<JoinReport> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { epoch: 0, id: "", incarnation: 0, next: 0 } as any;
+      const message = createBaseJoinReport() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -5576,6 +5688,20 @@ export const JoinReport: MessageFns<JoinReport> = {
   },
 };
 
+function createBaseCoordinatorPush(): CoordinatorPush {
+  return {
+    view: undefined,
+    clusterId: noBytes,
+    notice: "",
+    gone: false,
+    newestIncarnation: 0,
+    coordinators: [],
+    clockCorrectionMs: undefined,
+    correctedWallMs: undefined,
+    chosen: undefined,
+  };
+}
+
 export const CoordinatorPush: MessageFns<CoordinatorPush> = {
   encode(message: CoordinatorPush, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.view !== undefined) {
@@ -5617,21 +5743,9 @@ export const CoordinatorPush: MessageFns<CoordinatorPush> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {
-        view: undefined,
-        clusterId: noBytes,
-        notice: "",
-        gone: false,
-        newestIncarnation: 0,
-        coordinators: [],
-        clockCorrectionMs: undefined,
-        correctedWallMs: undefined,
-        chosen: undefined,
-      } as any;
+      const message = createBaseCoordinatorPush() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -5718,6 +5832,10 @@ export const CoordinatorPush: MessageFns<CoordinatorPush> = {
   },
 };
 
+function createBaseRegistryCommand(): RegistryCommand {
+  return { command: undefined };
+}
+
 export const RegistryCommand: MessageFns<RegistryCommand> = {
   encode(message: RegistryCommand, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     switch (message.command?.$case) {
@@ -5773,11 +5891,9 @@ export const RegistryCommand: MessageFns<RegistryCommand> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { command: undefined } as any;
+      const message = createBaseRegistryCommand() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -5896,6 +6012,10 @@ export const RegistryCommand: MessageFns<RegistryCommand> = {
   },
 };
 
+function createBaseNoteServers(): NoteServers {
+  return {};
+}
+
 export const NoteServers: MessageFns<NoteServers> = {
   encode(_: NoteServers, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -5910,11 +6030,9 @@ export const NoteServers: MessageFns<NoteServers> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBaseNoteServers() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -5928,6 +6046,10 @@ export const NoteServers: MessageFns<NoteServers> = {
     }
   },
 };
+
+function createBaseRaiseRecords(): RaiseRecords {
+  return { records: 0, expectedEpoch: 0 };
+}
 
 export const RaiseRecords: MessageFns<RaiseRecords> = {
   encode(message: RaiseRecords, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -5949,11 +6071,9 @@ export const RaiseRecords: MessageFns<RaiseRecords> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { records: 0, expectedEpoch: 0 } as any;
+      const message = createBaseRaiseRecords() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -5984,6 +6104,10 @@ export const RaiseRecords: MessageFns<RaiseRecords> = {
   },
 };
 
+function createBaseNoteProgress(): NoteProgress {
+  return { lineage: 0, committed: undefined, served: {} };
+}
+
 export const NoteProgress: MessageFns<NoteProgress> = {
   encode(message: NoteProgress, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.lineage !== 0) {
@@ -6007,11 +6131,9 @@ export const NoteProgress: MessageFns<NoteProgress> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { lineage: 0, committed: undefined, served: {} } as any;
+      const message = createBaseNoteProgress() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -6053,6 +6175,10 @@ export const NoteProgress: MessageFns<NoteProgress> = {
   },
 };
 
+function createBaseNoteProgress_ServedEntry(): NoteProgress_ServedEntry {
+  return { key: "", value: 0 };
+}
+
 export const NoteProgress_ServedEntry: MessageFns<NoteProgress_ServedEntry> = {
   encode(message: NoteProgress_ServedEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key !== "") {
@@ -6073,11 +6199,9 @@ export const NoteProgress_ServedEntry: MessageFns<NoteProgress_ServedEntry> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { key: "", value: 0 } as any;
+      const message = createBaseNoteProgress_ServedEntry() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -6108,6 +6232,10 @@ export const NoteProgress_ServedEntry: MessageFns<NoteProgress_ServedEntry> = {
   },
 };
 
+function createBaseCreateCluster(): CreateCluster {
+  return { clusterId: noBytes, chainId: 0, strictFlags: undefined };
+}
+
 export const CreateCluster: MessageFns<CreateCluster> = {
   encode(message: CreateCluster, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.clusterId.length !== 0) {
@@ -6131,11 +6259,9 @@ export const CreateCluster: MessageFns<CreateCluster> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { clusterId: noBytes, chainId: 0, strictFlags: undefined } as any;
+      const message = createBaseCreateCluster() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -6174,6 +6300,18 @@ export const CreateCluster: MessageFns<CreateCluster> = {
   },
 };
 
+function createBaseRegisterIncarnation(): RegisterIncarnation {
+  return {
+    id: "",
+    incarnation: 0,
+    storeId: noBytes,
+    address: "",
+    keepsPlace: false,
+    process: 0,
+    zone: undefined,
+  };
+}
+
 export const RegisterIncarnation: MessageFns<RegisterIncarnation> = {
   encode(message: RegisterIncarnation, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "") {
@@ -6209,19 +6347,9 @@ export const RegisterIncarnation: MessageFns<RegisterIncarnation> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {
-        id: "",
-        incarnation: 0,
-        storeId: noBytes,
-        address: "",
-        keepsPlace: false,
-        process: 0,
-        zone: undefined,
-      } as any;
+      const message = createBaseRegisterIncarnation() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -6292,6 +6420,10 @@ export const RegisterIncarnation: MessageFns<RegisterIncarnation> = {
   },
 };
 
+function createBaseChangeView(): ChangeView {
+  return { expectedEpoch: 0, change: undefined };
+}
+
 export const ChangeView: MessageFns<ChangeView> = {
   encode(message: ChangeView, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.expectedEpoch !== 0) {
@@ -6326,11 +6458,9 @@ export const ChangeView: MessageFns<ChangeView> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { expectedEpoch: 0, change: undefined } as any;
+      const message = createBaseChangeView() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -6393,6 +6523,10 @@ export const ChangeView: MessageFns<ChangeView> = {
   },
 };
 
+function createBaseMemberName(): MemberName {
+  return { id: "", incarnation: 0 };
+}
+
 export const MemberName: MessageFns<MemberName> = {
   encode(message: MemberName, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "") {
@@ -6413,11 +6547,9 @@ export const MemberName: MessageFns<MemberName> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { id: "", incarnation: 0 } as any;
+      const message = createBaseMemberName() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -6448,6 +6580,10 @@ export const MemberName: MessageFns<MemberName> = {
   },
 };
 
+function createBaseRegistrySnapshot(): RegistrySnapshot {
+  return { view: undefined, incarnations: {}, forgotten: 0, committed: undefined, served: {} };
+}
+
 export const RegistrySnapshot: MessageFns<RegistrySnapshot> = {
   encode(message: RegistrySnapshot, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.view !== undefined) {
@@ -6477,11 +6613,9 @@ export const RegistrySnapshot: MessageFns<RegistrySnapshot> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { view: undefined, incarnations: {}, forgotten: 0, committed: undefined, served: {} } as any;
+      const message = createBaseRegistrySnapshot() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -6542,6 +6676,10 @@ export const RegistrySnapshot: MessageFns<RegistrySnapshot> = {
   },
 };
 
+function createBaseRegistrySnapshot_IncarnationsEntry(): RegistrySnapshot_IncarnationsEntry {
+  return { key: "", value: 0 };
+}
+
 export const RegistrySnapshot_IncarnationsEntry: MessageFns<RegistrySnapshot_IncarnationsEntry> = {
   encode(message: RegistrySnapshot_IncarnationsEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key !== "") {
@@ -6562,11 +6700,9 @@ export const RegistrySnapshot_IncarnationsEntry: MessageFns<RegistrySnapshot_Inc
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { key: "", value: 0 } as any;
+      const message = createBaseRegistrySnapshot_IncarnationsEntry() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -6596,6 +6732,10 @@ export const RegistrySnapshot_IncarnationsEntry: MessageFns<RegistrySnapshot_Inc
     }
   },
 };
+
+function createBaseRegistrySnapshot_ServedEntry(): RegistrySnapshot_ServedEntry {
+  return { key: "", value: 0 };
+}
 
 export const RegistrySnapshot_ServedEntry: MessageFns<RegistrySnapshot_ServedEntry> = {
   encode(message: RegistrySnapshot_ServedEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -6617,11 +6757,9 @@ export const RegistrySnapshot_ServedEntry: MessageFns<RegistrySnapshot_ServedEnt
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { key: "", value: 0 } as any;
+      const message = createBaseRegistrySnapshot_ServedEntry() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -6651,6 +6789,10 @@ export const RegistrySnapshot_ServedEntry: MessageFns<RegistrySnapshot_ServedEnt
     }
   },
 };
+
+function createBaseRegistryResult(): RegistryResult {
+  return { reason: "", message: "", view: undefined };
+}
 
 export const RegistryResult: MessageFns<RegistryResult> = {
   encode(message: RegistryResult, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -6675,11 +6817,9 @@ export const RegistryResult: MessageFns<RegistryResult> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { reason: "", message: "", view: undefined } as any;
+      const message = createBaseRegistryResult() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -6718,6 +6858,10 @@ export const RegistryResult: MessageFns<RegistryResult> = {
   },
 };
 
+function createBaseStoreHealth(): StoreHealth {
+  return { checkedAt: 0, suspicion: "", disputes: [] };
+}
+
 export const StoreHealth: MessageFns<StoreHealth> = {
   encode(message: StoreHealth, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.checkedAt !== 0) {
@@ -6741,11 +6885,9 @@ export const StoreHealth: MessageFns<StoreHealth> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { checkedAt: 0, suspicion: "", disputes: [] } as any;
+      const message = createBaseStoreHealth() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -6784,6 +6926,10 @@ export const StoreHealth: MessageFns<StoreHealth> = {
   },
 };
 
+function createBaseDisputeStatus(): DisputeStatus {
+  return { part: "", standing: 0, allies: [], rivals: [] };
+}
+
 export const DisputeStatus: MessageFns<DisputeStatus> = {
   encode(message: DisputeStatus, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.part !== "") {
@@ -6810,11 +6956,9 @@ export const DisputeStatus: MessageFns<DisputeStatus> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { part: "", standing: 0, allies: [], rivals: [] } as any;
+      const message = createBaseDisputeStatus() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {

@@ -843,6 +843,10 @@ export interface SessionResponse {
   readonly view: View | undefined;
 }
 
+function createBaseServed(): Served {
+  return { node: "", epoch: 0, watermark: 0, askedTail: false, chainId: 0, revision: undefined };
+}
+
 export const Served: MessageFns<Served> = {
   encode(message: Served, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.node !== "") {
@@ -875,11 +879,9 @@ export const Served: MessageFns<Served> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { node: "", epoch: 0, watermark: 0, askedTail: false, chainId: 0, revision: undefined } as any;
+      const message = createBaseServed() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -942,6 +944,10 @@ export const Served: MessageFns<Served> = {
   },
 };
 
+function createBaseGetRequest(): GetRequest {
+  return { key: noBytes, node: "", revision: undefined, local: undefined, withRevision: undefined };
+}
+
 export const GetRequest: MessageFns<GetRequest> = {
   encode(message: GetRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
@@ -971,11 +977,9 @@ export const GetRequest: MessageFns<GetRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { key: noBytes, node: "", revision: undefined, local: undefined, withRevision: undefined } as any;
+      const message = createBaseGetRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1030,6 +1034,10 @@ export const GetRequest: MessageFns<GetRequest> = {
   },
 };
 
+function createBaseGetRevisionRequest(): GetRevisionRequest {
+  return { local: false, readable: undefined };
+}
+
 export const GetRevisionRequest: MessageFns<GetRevisionRequest> = {
   encode(message: GetRevisionRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.local !== false) {
@@ -1050,11 +1058,9 @@ export const GetRevisionRequest: MessageFns<GetRevisionRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { local: false, readable: undefined } as any;
+      const message = createBaseGetRevisionRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1085,6 +1091,10 @@ export const GetRevisionRequest: MessageFns<GetRevisionRequest> = {
   },
 };
 
+function createBaseGetRevisionResponse(): GetRevisionResponse {
+  return { revision: 0, served: undefined };
+}
+
 export const GetRevisionResponse: MessageFns<GetRevisionResponse> = {
   encode(message: GetRevisionResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revision !== 0) {
@@ -1105,11 +1115,9 @@ export const GetRevisionResponse: MessageFns<GetRevisionResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { revision: 0, served: undefined } as any;
+      const message = createBaseGetRevisionResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1139,6 +1147,10 @@ export const GetRevisionResponse: MessageFns<GetRevisionResponse> = {
     }
   },
 };
+
+function createBaseGetResponse(): GetResponse {
+  return { value: noBytes, revision: 0, createRevision: 0, version: 0, lease: undefined, served: undefined };
+}
 
 export const GetResponse: MessageFns<GetResponse> = {
   encode(message: GetResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1172,11 +1184,9 @@ export const GetResponse: MessageFns<GetResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { value: noBytes, revision: 0, createRevision: 0, version: 0, lease: undefined, served: undefined } as any;
+      const message = createBaseGetResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1238,6 +1248,28 @@ export const GetResponse: MessageFns<GetResponse> = {
     }
   },
 };
+
+function createBaseRangeRequest(): RangeRequest {
+  return {
+    from: noBytes,
+    to: noBytes,
+    prefix: noBytes,
+    limit: 0,
+    descending: false,
+    keysOnly: false,
+    count: false,
+    revision: 0,
+    page: noBytes,
+    node: "",
+    local: false,
+    encodedLimit: undefined,
+    hold: undefined,
+    held: undefined,
+    findTime: undefined,
+    sizes: undefined,
+    withTime: undefined,
+  };
+}
 
 export const RangeRequest: MessageFns<RangeRequest> = {
   encode(message: RangeRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1304,29 +1336,9 @@ export const RangeRequest: MessageFns<RangeRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {
-        from: noBytes,
-        to: noBytes,
-        prefix: noBytes,
-        limit: 0,
-        descending: false,
-        keysOnly: false,
-        count: false,
-        revision: 0,
-        page: noBytes,
-        node: "",
-        local: false,
-        encodedLimit: undefined,
-        hold: undefined,
-        held: undefined,
-        findTime: undefined,
-        sizes: undefined,
-        withTime: undefined,
-      } as any;
+      const message = createBaseRangeRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1477,6 +1489,19 @@ export const RangeRequest: MessageFns<RangeRequest> = {
   },
 };
 
+function createBaseRangeResponse(): RangeResponse {
+  return {
+    entries: [],
+    revision: 0,
+    count: 0,
+    page: noBytes,
+    encoded: undefined,
+    revisionAtTime: undefined,
+    time: undefined,
+    served: undefined,
+  };
+}
+
 export const RangeResponse: MessageFns<RangeResponse> = {
   encode(message: RangeResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.entries) {
@@ -1515,20 +1540,9 @@ export const RangeResponse: MessageFns<RangeResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {
-        entries: [],
-        revision: 0,
-        count: 0,
-        page: noBytes,
-        encoded: undefined,
-        revisionAtTime: undefined,
-        time: undefined,
-        served: undefined,
-      } as any;
+      const message = createBaseRangeResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1607,6 +1621,10 @@ export const RangeResponse: MessageFns<RangeResponse> = {
   },
 };
 
+function createBaseEncodedEntries(): EncodedEntries {
+  return { kvs: noBytes, keys: 0, totalBytes: 0 };
+}
+
 export const EncodedEntries: MessageFns<EncodedEntries> = {
   encode(message: EncodedEntries, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.kvs.length !== 0) {
@@ -1630,11 +1648,9 @@ export const EncodedEntries: MessageFns<EncodedEntries> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { kvs: noBytes, keys: 0, totalBytes: 0 } as any;
+      const message = createBaseEncodedEntries() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1673,6 +1689,18 @@ export const EncodedEntries: MessageFns<EncodedEntries> = {
   },
 };
 
+function createBaseRangeEntry(): RangeEntry {
+  return {
+    key: noBytes,
+    value: noBytes,
+    revision: 0,
+    createRevision: 0,
+    version: 0,
+    lease: undefined,
+    valueBytes: undefined,
+  };
+}
+
 export const RangeEntry: MessageFns<RangeEntry> = {
   encode(message: RangeEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
@@ -1708,19 +1736,9 @@ export const RangeEntry: MessageFns<RangeEntry> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {
-        key: noBytes,
-        value: noBytes,
-        revision: 0,
-        createRevision: 0,
-        version: 0,
-        lease: undefined,
-        valueBytes: undefined,
-      } as any;
+      const message = createBaseRangeEntry() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1791,6 +1809,10 @@ export const RangeEntry: MessageFns<RangeEntry> = {
   },
 };
 
+function createBasePageToken(): PageToken {
+  return { revision: 0, next: noBytes, cluster: noBytes, count: 0 };
+}
+
 export const PageToken: MessageFns<PageToken> = {
   encode(message: PageToken, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revision !== 0) {
@@ -1817,11 +1839,9 @@ export const PageToken: MessageFns<PageToken> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { revision: 0, next: noBytes, cluster: noBytes, count: 0 } as any;
+      const message = createBasePageToken() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1868,6 +1888,10 @@ export const PageToken: MessageFns<PageToken> = {
   },
 };
 
+function createBaseHistoryRequest(): HistoryRequest {
+  return { key: noBytes, limit: 0, before: 0, node: "", local: false, withTime: undefined };
+}
+
 export const HistoryRequest: MessageFns<HistoryRequest> = {
   encode(message: HistoryRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
@@ -1900,11 +1924,9 @@ export const HistoryRequest: MessageFns<HistoryRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { key: noBytes, limit: 0, before: 0, node: "", local: false, withTime: undefined } as any;
+      const message = createBaseHistoryRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1967,6 +1989,10 @@ export const HistoryRequest: MessageFns<HistoryRequest> = {
   },
 };
 
+function createBaseHistoryResponse(): HistoryResponse {
+  return { versions: [], revision: 0, more: false, historyFrom: 0, served: undefined };
+}
+
 export const HistoryResponse: MessageFns<HistoryResponse> = {
   encode(message: HistoryResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.versions) {
@@ -1996,11 +2022,9 @@ export const HistoryResponse: MessageFns<HistoryResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { versions: [], revision: 0, more: false, historyFrom: 0, served: undefined } as any;
+      const message = createBaseHistoryResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -2055,6 +2079,18 @@ export const HistoryResponse: MessageFns<HistoryResponse> = {
   },
 };
 
+function createBaseKeyVersion(): KeyVersion {
+  return {
+    revision: 0,
+    deleted: false,
+    value: noBytes,
+    createRevision: 0,
+    version: 0,
+    lease: undefined,
+    time: undefined,
+  };
+}
+
 export const KeyVersion: MessageFns<KeyVersion> = {
   encode(message: KeyVersion, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revision !== 0) {
@@ -2090,19 +2126,9 @@ export const KeyVersion: MessageFns<KeyVersion> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {
-        revision: 0,
-        deleted: false,
-        value: noBytes,
-        createRevision: 0,
-        version: 0,
-        lease: undefined,
-        time: undefined,
-      } as any;
+      const message = createBaseKeyVersion() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -2173,6 +2199,10 @@ export const KeyVersion: MessageFns<KeyVersion> = {
   },
 };
 
+function createBasePutRequest(): PutRequest {
+  return { key: noBytes, value: noBytes, lease: undefined, request: undefined };
+}
+
 export const PutRequest: MessageFns<PutRequest> = {
   encode(message: PutRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
@@ -2199,11 +2229,9 @@ export const PutRequest: MessageFns<PutRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { key: noBytes, value: noBytes, lease: undefined, request: undefined } as any;
+      const message = createBasePutRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -2250,6 +2278,10 @@ export const PutRequest: MessageFns<PutRequest> = {
   },
 };
 
+function createBasePutResponse(): PutResponse {
+  return { revision: 0, served: undefined };
+}
+
 export const PutResponse: MessageFns<PutResponse> = {
   encode(message: PutResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revision !== 0) {
@@ -2270,11 +2302,9 @@ export const PutResponse: MessageFns<PutResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { revision: 0, served: undefined } as any;
+      const message = createBasePutResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -2305,6 +2335,10 @@ export const PutResponse: MessageFns<PutResponse> = {
   },
 };
 
+function createBaseDeleteRequest(): DeleteRequest {
+  return { key: noBytes, request: undefined };
+}
+
 export const DeleteRequest: MessageFns<DeleteRequest> = {
   encode(message: DeleteRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
@@ -2325,11 +2359,9 @@ export const DeleteRequest: MessageFns<DeleteRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { key: noBytes, request: undefined } as any;
+      const message = createBaseDeleteRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -2360,6 +2392,10 @@ export const DeleteRequest: MessageFns<DeleteRequest> = {
   },
 };
 
+function createBaseDeleteResponse(): DeleteResponse {
+  return { revision: 0, existed: false, served: undefined };
+}
+
 export const DeleteResponse: MessageFns<DeleteResponse> = {
   encode(message: DeleteResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revision !== 0) {
@@ -2383,11 +2419,9 @@ export const DeleteResponse: MessageFns<DeleteResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { revision: 0, existed: false, served: undefined } as any;
+      const message = createBaseDeleteResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -2426,6 +2460,10 @@ export const DeleteResponse: MessageFns<DeleteResponse> = {
   },
 };
 
+function createBaseTxnRequest(): TxnRequest {
+  return { compare: [], success: [], failure: [], deferLargeReads: undefined, request: undefined };
+}
+
 export const TxnRequest: MessageFns<TxnRequest> = {
   encode(message: TxnRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.compare) {
@@ -2455,11 +2493,9 @@ export const TxnRequest: MessageFns<TxnRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { compare: [], success: [], failure: [], deferLargeReads: undefined, request: undefined } as any;
+      const message = createBaseTxnRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -2514,6 +2550,10 @@ export const TxnRequest: MessageFns<TxnRequest> = {
   },
 };
 
+function createBaseKeys(): Keys {
+  return { from: noBytes, to: noBytes, prefix: noBytes };
+}
+
 export const Keys: MessageFns<Keys> = {
   encode(message: Keys, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.from.length !== 0) {
@@ -2537,11 +2577,9 @@ export const Keys: MessageFns<Keys> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { from: noBytes, to: noBytes, prefix: noBytes } as any;
+      const message = createBaseKeys() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -2579,6 +2617,10 @@ export const Keys: MessageFns<Keys> = {
     }
   },
 };
+
+function createBaseCompare(): Compare {
+  return { key: noBytes, relation: 0, target: undefined, keys: undefined };
+}
 
 export const Compare: MessageFns<Compare> = {
   encode(message: Compare, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -2620,11 +2662,9 @@ export const Compare: MessageFns<Compare> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { key: noBytes, relation: 0, target: undefined, keys: undefined } as any;
+      const message = createBaseCompare() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -2703,6 +2743,10 @@ export const Compare: MessageFns<Compare> = {
   },
 };
 
+function createBaseTxnOperation(): TxnOperation {
+  return { operation: undefined };
+}
+
 export const TxnOperation: MessageFns<TxnOperation> = {
   encode(message: TxnOperation, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     switch (message.operation?.$case) {
@@ -2743,11 +2787,9 @@ export const TxnOperation: MessageFns<TxnOperation> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { operation: undefined } as any;
+      const message = createBaseTxnOperation() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -2826,6 +2868,10 @@ export const TxnOperation: MessageFns<TxnOperation> = {
   },
 };
 
+function createBaseTxnGet(): TxnGet {
+  return { key: noBytes };
+}
+
 export const TxnGet: MessageFns<TxnGet> = {
   encode(message: TxnGet, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
@@ -2843,11 +2889,9 @@ export const TxnGet: MessageFns<TxnGet> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { key: noBytes } as any;
+      const message = createBaseTxnGet() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -2869,6 +2913,16 @@ export const TxnGet: MessageFns<TxnGet> = {
     }
   },
 };
+
+function createBaseTxnPut(): TxnPut {
+  return {
+    key: noBytes,
+    value: noBytes,
+    lease: undefined,
+    keepValue: undefined,
+    keepLease: undefined,
+  };
+}
 
 export const TxnPut: MessageFns<TxnPut> = {
   encode(message: TxnPut, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -2899,17 +2953,9 @@ export const TxnPut: MessageFns<TxnPut> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {
-        key: noBytes,
-        value: noBytes,
-        lease: undefined,
-        keepValue: undefined,
-        keepLease: undefined,
-      } as any;
+      const message = createBaseTxnPut() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -2964,6 +3010,10 @@ export const TxnPut: MessageFns<TxnPut> = {
   },
 };
 
+function createBaseTxnDelete(): TxnDelete {
+  return { key: noBytes };
+}
+
 export const TxnDelete: MessageFns<TxnDelete> = {
   encode(message: TxnDelete, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
@@ -2981,11 +3031,9 @@ export const TxnDelete: MessageFns<TxnDelete> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { key: noBytes } as any;
+      const message = createBaseTxnDelete() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -3008,6 +3056,10 @@ export const TxnDelete: MessageFns<TxnDelete> = {
   },
 };
 
+function createBaseTxnIncrement(): TxnIncrement {
+  return { key: noBytes, by: "" };
+}
+
 export const TxnIncrement: MessageFns<TxnIncrement> = {
   encode(message: TxnIncrement, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
@@ -3028,11 +3080,9 @@ export const TxnIncrement: MessageFns<TxnIncrement> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { key: noBytes, by: "" } as any;
+      const message = createBaseTxnIncrement() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -3063,6 +3113,10 @@ export const TxnIncrement: MessageFns<TxnIncrement> = {
   },
 };
 
+function createBaseTxnAppend(): TxnAppend {
+  return { key: noBytes, value: noBytes };
+}
+
 export const TxnAppend: MessageFns<TxnAppend> = {
   encode(message: TxnAppend, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
@@ -3083,11 +3137,9 @@ export const TxnAppend: MessageFns<TxnAppend> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { key: noBytes, value: noBytes } as any;
+      const message = createBaseTxnAppend() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -3118,6 +3170,10 @@ export const TxnAppend: MessageFns<TxnAppend> = {
   },
 };
 
+function createBaseTxnRange(): TxnRange {
+  return { keys: undefined, limit: 0, descending: false, keysOnly: false, revision: undefined };
+}
+
 export const TxnRange: MessageFns<TxnRange> = {
   encode(message: TxnRange, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.keys !== undefined) {
@@ -3147,11 +3203,9 @@ export const TxnRange: MessageFns<TxnRange> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { keys: undefined, limit: 0, descending: false, keysOnly: false, revision: undefined } as any;
+      const message = createBaseTxnRange() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -3206,6 +3260,10 @@ export const TxnRange: MessageFns<TxnRange> = {
   },
 };
 
+function createBaseTxnDeleteRange(): TxnDeleteRange {
+  return { keys: undefined };
+}
+
 export const TxnDeleteRange: MessageFns<TxnDeleteRange> = {
   encode(message: TxnDeleteRange, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.keys !== undefined) {
@@ -3223,11 +3281,9 @@ export const TxnDeleteRange: MessageFns<TxnDeleteRange> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { keys: undefined } as any;
+      const message = createBaseTxnDeleteRange() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -3249,6 +3305,10 @@ export const TxnDeleteRange: MessageFns<TxnDeleteRange> = {
     }
   },
 };
+
+function createBaseTxnNested(): TxnNested {
+  return { compare: [], success: [], failure: [], local: undefined };
+}
 
 export const TxnNested: MessageFns<TxnNested> = {
   encode(message: TxnNested, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -3276,11 +3336,9 @@ export const TxnNested: MessageFns<TxnNested> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { compare: [], success: [], failure: [], local: undefined } as any;
+      const message = createBaseTxnNested() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -3327,6 +3385,10 @@ export const TxnNested: MessageFns<TxnNested> = {
   },
 };
 
+function createBaseTxnResponse(): TxnResponse {
+  return { succeeded: false, revision: 0, results: [], served: undefined };
+}
+
 export const TxnResponse: MessageFns<TxnResponse> = {
   encode(message: TxnResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.succeeded !== false) {
@@ -3353,11 +3415,9 @@ export const TxnResponse: MessageFns<TxnResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { succeeded: false, revision: 0, results: [], served: undefined } as any;
+      const message = createBaseTxnResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -3404,6 +3464,10 @@ export const TxnResponse: MessageFns<TxnResponse> = {
   },
 };
 
+function createBaseTxnResult(): TxnResult {
+  return { object: undefined, existed: false, range: undefined, deleted: 0, txn: undefined, readAt: undefined };
+}
+
 export const TxnResult: MessageFns<TxnResult> = {
   encode(message: TxnResult, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.object !== undefined) {
@@ -3436,11 +3500,9 @@ export const TxnResult: MessageFns<TxnResult> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { object: undefined, existed: false, range: undefined, deleted: 0, txn: undefined, readAt: undefined } as any;
+      const message = createBaseTxnResult() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -3503,6 +3565,10 @@ export const TxnResult: MessageFns<TxnResult> = {
   },
 };
 
+function createBaseTxnEntries(): TxnEntries {
+  return { entries: [], count: 0 };
+}
+
 export const TxnEntries: MessageFns<TxnEntries> = {
   encode(message: TxnEntries, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.entries) {
@@ -3523,11 +3589,9 @@ export const TxnEntries: MessageFns<TxnEntries> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { entries: [], count: 0 } as any;
+      const message = createBaseTxnEntries() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -3558,6 +3622,10 @@ export const TxnEntries: MessageFns<TxnEntries> = {
   },
 };
 
+function createBaseTxnNestedResult(): TxnNestedResult {
+  return { succeeded: false, results: [] };
+}
+
 export const TxnNestedResult: MessageFns<TxnNestedResult> = {
   encode(message: TxnNestedResult, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.succeeded !== false) {
@@ -3578,11 +3646,9 @@ export const TxnNestedResult: MessageFns<TxnNestedResult> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { succeeded: false, results: [] } as any;
+      const message = createBaseTxnNestedResult() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -3613,6 +3679,10 @@ export const TxnNestedResult: MessageFns<TxnNestedResult> = {
   },
 };
 
+function createBaseTxnObject(): TxnObject {
+  return { value: noBytes, revision: 0, createRevision: 0, version: 0, lease: undefined };
+}
+
 export const TxnObject: MessageFns<TxnObject> = {
   encode(message: TxnObject, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.value.length !== 0) {
@@ -3642,11 +3712,9 @@ export const TxnObject: MessageFns<TxnObject> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { value: noBytes, revision: 0, createRevision: 0, version: 0, lease: undefined } as any;
+      const message = createBaseTxnObject() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -3701,6 +3769,10 @@ export const TxnObject: MessageFns<TxnObject> = {
   },
 };
 
+function createBaseWatchRequest(): WatchRequest {
+  return { start: [], cancel: [], progress: [] };
+}
+
 export const WatchRequest: MessageFns<WatchRequest> = {
   encode(message: WatchRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.start) {
@@ -3732,11 +3804,9 @@ export const WatchRequest: MessageFns<WatchRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { start: [], cancel: [], progress: [] } as any;
+      const message = createBaseWatchRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -3795,6 +3865,22 @@ export const WatchRequest: MessageFns<WatchRequest> = {
   },
 };
 
+function createBaseWatchStart(): WatchStart {
+  return {
+    id: 0,
+    key: noBytes,
+    keys: undefined,
+    revision: 0,
+    previous: false,
+    noPuts: false,
+    noDeletions: false,
+    token: undefined,
+    gather: undefined,
+    resumed: undefined,
+    deferPrevious: undefined,
+  };
+}
+
 export const WatchStart: MessageFns<WatchStart> = {
   encode(message: WatchStart, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== 0) {
@@ -3842,23 +3928,9 @@ export const WatchStart: MessageFns<WatchStart> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {
-        id: 0,
-        key: noBytes,
-        keys: undefined,
-        revision: 0,
-        previous: false,
-        noPuts: false,
-        noDeletions: false,
-        token: undefined,
-        gather: undefined,
-        resumed: undefined,
-        deferPrevious: undefined,
-      } as any;
+      const message = createBaseWatchStart() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -3961,6 +4033,10 @@ export const WatchStart: MessageFns<WatchStart> = {
   },
 };
 
+function createBaseWatchResponse(): WatchResponse {
+  return { ids: [], changes: [], revision: 0, error: undefined, progress: undefined };
+}
+
 export const WatchResponse: MessageFns<WatchResponse> = {
   encode(message: WatchResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.ids.length !== 0) {
@@ -3994,11 +4070,9 @@ export const WatchResponse: MessageFns<WatchResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { ids: [], changes: [], revision: 0, error: undefined, progress: undefined } as any;
+      const message = createBaseWatchResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag === 8) {
@@ -4063,6 +4137,21 @@ export const WatchResponse: MessageFns<WatchResponse> = {
   },
 };
 
+function createBaseKeyChange(): KeyChange {
+  return {
+    key: noBytes,
+    revision: 0,
+    deleted: false,
+    value: noBytes,
+    createRevision: 0,
+    version: 0,
+    previous: undefined,
+    lease: undefined,
+    trace: undefined,
+    previousBytes: undefined,
+  };
+}
+
 export const KeyChange: MessageFns<KeyChange> = {
   encode(message: KeyChange, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
@@ -4107,22 +4196,9 @@ export const KeyChange: MessageFns<KeyChange> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {
-        key: noBytes,
-        revision: 0,
-        deleted: false,
-        value: noBytes,
-        createRevision: 0,
-        version: 0,
-        previous: undefined,
-        lease: undefined,
-        trace: undefined,
-        previousBytes: undefined,
-      } as any;
+      const message = createBaseKeyChange() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -4217,6 +4293,10 @@ export const KeyChange: MessageFns<KeyChange> = {
   },
 };
 
+function createBaseCompactRequest(): CompactRequest {
+  return { revision: 0, leap: undefined, request: undefined };
+}
+
 export const CompactRequest: MessageFns<CompactRequest> = {
   encode(message: CompactRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revision !== 0) {
@@ -4240,11 +4320,9 @@ export const CompactRequest: MessageFns<CompactRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { revision: 0, leap: undefined, request: undefined } as any;
+      const message = createBaseCompactRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -4283,6 +4361,10 @@ export const CompactRequest: MessageFns<CompactRequest> = {
   },
 };
 
+function createBaseCompactResponse(): CompactResponse {
+  return { revision: 0, changed: false, served: undefined };
+}
+
 export const CompactResponse: MessageFns<CompactResponse> = {
   encode(message: CompactResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revision !== 0) {
@@ -4306,11 +4388,9 @@ export const CompactResponse: MessageFns<CompactResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { revision: 0, changed: false, served: undefined } as any;
+      const message = createBaseCompactResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -4349,6 +4429,10 @@ export const CompactResponse: MessageFns<CompactResponse> = {
   },
 };
 
+function createBaseGrantLeaseRequest(): GrantLeaseRequest {
+  return { ttlSeconds: 0, id: undefined, request: undefined };
+}
+
 export const GrantLeaseRequest: MessageFns<GrantLeaseRequest> = {
   encode(message: GrantLeaseRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.ttlSeconds !== 0) {
@@ -4372,11 +4456,9 @@ export const GrantLeaseRequest: MessageFns<GrantLeaseRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { ttlSeconds: 0, id: undefined, request: undefined } as any;
+      const message = createBaseGrantLeaseRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -4414,6 +4496,10 @@ export const GrantLeaseRequest: MessageFns<GrantLeaseRequest> = {
     }
   },
 };
+
+function createBaseGrantLeaseResponse(): GrantLeaseResponse {
+  return { id: "0", revision: 0, served: undefined };
+}
 
 export const GrantLeaseResponse: MessageFns<GrantLeaseResponse> = {
   encode(message: GrantLeaseResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -4438,11 +4524,9 @@ export const GrantLeaseResponse: MessageFns<GrantLeaseResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { id: "0", revision: 0, served: undefined } as any;
+      const message = createBaseGrantLeaseResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -4481,6 +4565,10 @@ export const GrantLeaseResponse: MessageFns<GrantLeaseResponse> = {
   },
 };
 
+function createBaseRevokeLeaseRequest(): RevokeLeaseRequest {
+  return { id: "0", request: undefined };
+}
+
 export const RevokeLeaseRequest: MessageFns<RevokeLeaseRequest> = {
   encode(message: RevokeLeaseRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "0") {
@@ -4501,11 +4589,9 @@ export const RevokeLeaseRequest: MessageFns<RevokeLeaseRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { id: "0", request: undefined } as any;
+      const message = createBaseRevokeLeaseRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -4536,6 +4622,10 @@ export const RevokeLeaseRequest: MessageFns<RevokeLeaseRequest> = {
   },
 };
 
+function createBaseRevokeLeaseResponse(): RevokeLeaseResponse {
+  return { revision: 0, served: undefined };
+}
+
 export const RevokeLeaseResponse: MessageFns<RevokeLeaseResponse> = {
   encode(message: RevokeLeaseResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revision !== 0) {
@@ -4556,11 +4646,9 @@ export const RevokeLeaseResponse: MessageFns<RevokeLeaseResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { revision: 0, served: undefined } as any;
+      const message = createBaseRevokeLeaseResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -4591,6 +4679,10 @@ export const RevokeLeaseResponse: MessageFns<RevokeLeaseResponse> = {
   },
 };
 
+function createBaseKeepLeaseAliveRequest(): KeepLeaseAliveRequest {
+  return { id: "0" };
+}
+
 export const KeepLeaseAliveRequest: MessageFns<KeepLeaseAliveRequest> = {
   encode(message: KeepLeaseAliveRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "0") {
@@ -4608,11 +4700,9 @@ export const KeepLeaseAliveRequest: MessageFns<KeepLeaseAliveRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { id: "0" } as any;
+      const message = createBaseKeepLeaseAliveRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -4635,6 +4725,10 @@ export const KeepLeaseAliveRequest: MessageFns<KeepLeaseAliveRequest> = {
   },
 };
 
+function createBaseKeepLeaseAliveResponse(): KeepLeaseAliveResponse {
+  return { ttlSeconds: 0, served: undefined };
+}
+
 export const KeepLeaseAliveResponse: MessageFns<KeepLeaseAliveResponse> = {
   encode(message: KeepLeaseAliveResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.ttlSeconds !== 0) {
@@ -4655,11 +4749,9 @@ export const KeepLeaseAliveResponse: MessageFns<KeepLeaseAliveResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { ttlSeconds: 0, served: undefined } as any;
+      const message = createBaseKeepLeaseAliveResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -4690,6 +4782,10 @@ export const KeepLeaseAliveResponse: MessageFns<KeepLeaseAliveResponse> = {
   },
 };
 
+function createBaseGetLeaseRequest(): GetLeaseRequest {
+  return { id: "0", withKeys: false };
+}
+
 export const GetLeaseRequest: MessageFns<GetLeaseRequest> = {
   encode(message: GetLeaseRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "0") {
@@ -4710,11 +4806,9 @@ export const GetLeaseRequest: MessageFns<GetLeaseRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { id: "0", withKeys: false } as any;
+      const message = createBaseGetLeaseRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -4745,6 +4839,10 @@ export const GetLeaseRequest: MessageFns<GetLeaseRequest> = {
   },
 };
 
+function createBaseGetLeaseResponse(): GetLeaseResponse {
+  return { lease: undefined, keys: [], served: undefined };
+}
+
 export const GetLeaseResponse: MessageFns<GetLeaseResponse> = {
   encode(message: GetLeaseResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.lease !== undefined) {
@@ -4768,11 +4866,9 @@ export const GetLeaseResponse: MessageFns<GetLeaseResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { lease: undefined, keys: [], served: undefined } as any;
+      const message = createBaseGetLeaseResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -4811,6 +4907,10 @@ export const GetLeaseResponse: MessageFns<GetLeaseResponse> = {
   },
 };
 
+function createBaseListLeasesRequest(): ListLeasesRequest {
+  return {};
+}
+
 export const ListLeasesRequest: MessageFns<ListLeasesRequest> = {
   encode(_: ListLeasesRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -4825,11 +4925,9 @@ export const ListLeasesRequest: MessageFns<ListLeasesRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBaseListLeasesRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -4843,6 +4941,10 @@ export const ListLeasesRequest: MessageFns<ListLeasesRequest> = {
     }
   },
 };
+
+function createBaseListLeasesResponse(): ListLeasesResponse {
+  return { leases: [], served: undefined };
+}
 
 export const ListLeasesResponse: MessageFns<ListLeasesResponse> = {
   encode(message: ListLeasesResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -4864,11 +4966,9 @@ export const ListLeasesResponse: MessageFns<ListLeasesResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { leases: [], served: undefined } as any;
+      const message = createBaseListLeasesResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -4899,6 +4999,10 @@ export const ListLeasesResponse: MessageFns<ListLeasesResponse> = {
   },
 };
 
+function createBaseLeaseStatus(): LeaseStatus {
+  return { id: "0", ttlSeconds: 0, leftMs: 0, keyCount: 0 };
+}
+
 export const LeaseStatus: MessageFns<LeaseStatus> = {
   encode(message: LeaseStatus, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "0") {
@@ -4925,11 +5029,9 @@ export const LeaseStatus: MessageFns<LeaseStatus> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { id: "0", ttlSeconds: 0, leftMs: 0, keyCount: 0 } as any;
+      const message = createBaseLeaseStatus() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -4976,6 +5078,10 @@ export const LeaseStatus: MessageFns<LeaseStatus> = {
   },
 };
 
+function createBaseChangeAuthRequest(): ChangeAuthRequest {
+  return { change: undefined, request: undefined };
+}
+
 export const ChangeAuthRequest: MessageFns<ChangeAuthRequest> = {
   encode(message: ChangeAuthRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.change !== undefined) {
@@ -4996,11 +5102,9 @@ export const ChangeAuthRequest: MessageFns<ChangeAuthRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { change: undefined, request: undefined } as any;
+      const message = createBaseChangeAuthRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -5031,6 +5135,10 @@ export const ChangeAuthRequest: MessageFns<ChangeAuthRequest> = {
   },
 };
 
+function createBaseChangeAuthResponse(): ChangeAuthResponse {
+  return { revision: 0, served: undefined };
+}
+
 export const ChangeAuthResponse: MessageFns<ChangeAuthResponse> = {
   encode(message: ChangeAuthResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revision !== 0) {
@@ -5051,11 +5159,9 @@ export const ChangeAuthResponse: MessageFns<ChangeAuthResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { revision: 0, served: undefined } as any;
+      const message = createBaseChangeAuthResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -5085,6 +5191,10 @@ export const ChangeAuthResponse: MessageFns<ChangeAuthResponse> = {
     }
   },
 };
+
+function createBaseGetAuthRequest(): GetAuthRequest {
+  return { user: undefined, role: undefined, local: false, summary: false, save: undefined, node: undefined };
+}
 
 export const GetAuthRequest: MessageFns<GetAuthRequest> = {
   encode(message: GetAuthRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -5118,11 +5228,9 @@ export const GetAuthRequest: MessageFns<GetAuthRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { user: undefined, role: undefined, local: false, summary: false, save: undefined, node: undefined } as any;
+      const message = createBaseGetAuthRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -5185,6 +5293,22 @@ export const GetAuthRequest: MessageFns<GetAuthRequest> = {
   },
 };
 
+function createBaseGetAuthResponse(): GetAuthResponse {
+  return {
+    enabled: false,
+    authRevision: 0,
+    caller: "",
+    isRoot: false,
+    users: [],
+    roles: [],
+    revision: 0,
+    saved: undefined,
+    savedState: undefined,
+    standby: undefined,
+    served: undefined,
+  };
+}
+
 export const GetAuthResponse: MessageFns<GetAuthResponse> = {
   encode(message: GetAuthResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.enabled !== false) {
@@ -5232,23 +5356,9 @@ export const GetAuthResponse: MessageFns<GetAuthResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {
-        enabled: false,
-        authRevision: 0,
-        caller: "",
-        isRoot: false,
-        users: [],
-        roles: [],
-        revision: 0,
-        saved: undefined,
-        savedState: undefined,
-        standby: undefined,
-        served: undefined,
-      } as any;
+      const message = createBaseGetAuthResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -5351,6 +5461,10 @@ export const GetAuthResponse: MessageFns<GetAuthResponse> = {
   },
 };
 
+function createBaseSavedState(): SavedState {
+  return { clusterId: noBytes, leases: [], strictFlags: undefined };
+}
+
 export const SavedState: MessageFns<SavedState> = {
   encode(message: SavedState, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.clusterId.length !== 0) {
@@ -5374,11 +5488,9 @@ export const SavedState: MessageFns<SavedState> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { clusterId: noBytes, leases: [], strictFlags: undefined } as any;
+      const message = createBaseSavedState() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -5417,6 +5529,10 @@ export const SavedState: MessageFns<SavedState> = {
   },
 };
 
+function createBaseUserStatus(): UserStatus {
+  return { name: "", roles: [], hasPassword: false };
+}
+
 export const UserStatus: MessageFns<UserStatus> = {
   encode(message: UserStatus, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
@@ -5440,11 +5556,9 @@ export const UserStatus: MessageFns<UserStatus> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { name: "", roles: [], hasPassword: false } as any;
+      const message = createBaseUserStatus() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -5483,6 +5597,10 @@ export const UserStatus: MessageFns<UserStatus> = {
   },
 };
 
+function createBaseGetSaltRequest(): GetSaltRequest {
+  return { user: "", local: false };
+}
+
 export const GetSaltRequest: MessageFns<GetSaltRequest> = {
   encode(message: GetSaltRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.user !== "") {
@@ -5503,11 +5621,9 @@ export const GetSaltRequest: MessageFns<GetSaltRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { user: "", local: false } as any;
+      const message = createBaseGetSaltRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -5538,6 +5654,10 @@ export const GetSaltRequest: MessageFns<GetSaltRequest> = {
   },
 };
 
+function createBaseGetSaltResponse(): GetSaltResponse {
+  return { salt: undefined, served: undefined };
+}
+
 export const GetSaltResponse: MessageFns<GetSaltResponse> = {
   encode(message: GetSaltResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.salt !== undefined) {
@@ -5558,11 +5678,9 @@ export const GetSaltResponse: MessageFns<GetSaltResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { salt: undefined, served: undefined } as any;
+      const message = createBaseGetSaltResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -5593,6 +5711,10 @@ export const GetSaltResponse: MessageFns<GetSaltResponse> = {
   },
 };
 
+function createBaseLoginRequest(): LoginRequest {
+  return { user: "", password: "", key: noBytes, local: false, certified: undefined };
+}
+
 export const LoginRequest: MessageFns<LoginRequest> = {
   encode(message: LoginRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.user !== "") {
@@ -5622,11 +5744,9 @@ export const LoginRequest: MessageFns<LoginRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { user: "", password: "", key: noBytes, local: false, certified: undefined } as any;
+      const message = createBaseLoginRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -5681,6 +5801,10 @@ export const LoginRequest: MessageFns<LoginRequest> = {
   },
 };
 
+function createBaseLoginResponse(): LoginResponse {
+  return { token: "", expiresAt: 0, revision: 0, served: undefined };
+}
+
 export const LoginResponse: MessageFns<LoginResponse> = {
   encode(message: LoginResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.token !== "") {
@@ -5707,11 +5831,9 @@ export const LoginResponse: MessageFns<LoginResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { token: "", expiresAt: 0, revision: 0, served: undefined } as any;
+      const message = createBaseLoginResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -5758,6 +5880,10 @@ export const LoginResponse: MessageFns<LoginResponse> = {
   },
 };
 
+function createBaseReplayRequest(): ReplayRequest {
+  return { revision: 0, ranges: [], deletions: [], puts: [], request: undefined };
+}
+
 export const ReplayRequest: MessageFns<ReplayRequest> = {
   encode(message: ReplayRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revision !== 0) {
@@ -5787,11 +5913,9 @@ export const ReplayRequest: MessageFns<ReplayRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { revision: 0, ranges: [], deletions: [], puts: [], request: undefined } as any;
+      const message = createBaseReplayRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -5846,6 +5970,10 @@ export const ReplayRequest: MessageFns<ReplayRequest> = {
   },
 };
 
+function createBaseReplayResponse(): ReplayResponse {
+  return { revision: 0, served: undefined };
+}
+
 export const ReplayResponse: MessageFns<ReplayResponse> = {
   encode(message: ReplayResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revision !== 0) {
@@ -5866,11 +5994,9 @@ export const ReplayResponse: MessageFns<ReplayResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { revision: 0, served: undefined } as any;
+      const message = createBaseReplayResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -5900,6 +6026,10 @@ export const ReplayResponse: MessageFns<ReplayResponse> = {
     }
   },
 };
+
+function createBaseChangeStandbyRequest(): ChangeStandbyRequest {
+  return { change: undefined, request: undefined };
+}
 
 export const ChangeStandbyRequest: MessageFns<ChangeStandbyRequest> = {
   encode(message: ChangeStandbyRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -5935,11 +6065,9 @@ export const ChangeStandbyRequest: MessageFns<ChangeStandbyRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { change: undefined, request: undefined } as any;
+      const message = createBaseChangeStandbyRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -6002,6 +6130,10 @@ export const ChangeStandbyRequest: MessageFns<ChangeStandbyRequest> = {
   },
 };
 
+function createBaseSetStandbyMode(): SetStandbyMode {
+  return { mode: 0, expectedTerm: 0, expectedRevision: undefined };
+}
+
 export const SetStandbyMode: MessageFns<SetStandbyMode> = {
   encode(message: SetStandbyMode, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.mode !== 0) {
@@ -6025,11 +6157,9 @@ export const SetStandbyMode: MessageFns<SetStandbyMode> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { mode: 0, expectedTerm: 0, expectedRevision: undefined } as any;
+      const message = createBaseSetStandbyMode() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -6068,6 +6198,10 @@ export const SetStandbyMode: MessageFns<SetStandbyMode> = {
   },
 };
 
+function createBaseChangeStandbyResponse(): ChangeStandbyResponse {
+  return { revision: 0, served: undefined };
+}
+
 export const ChangeStandbyResponse: MessageFns<ChangeStandbyResponse> = {
   encode(message: ChangeStandbyResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revision !== 0) {
@@ -6088,11 +6222,9 @@ export const ChangeStandbyResponse: MessageFns<ChangeStandbyResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { revision: 0, served: undefined } as any;
+      const message = createBaseChangeStandbyResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -6122,6 +6254,18 @@ export const ChangeStandbyResponse: MessageFns<ChangeStandbyResponse> = {
     }
   },
 };
+
+function createBaseOperation(): Operation {
+  return {
+    id: 0,
+    timeoutMs: 0,
+    trace: noBytes,
+    operation: undefined,
+    valueBytesMax: undefined,
+    token: undefined,
+    acceptsStaged: undefined,
+  };
+}
 
 export const Operation: MessageFns<Operation> = {
   encode(message: Operation, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -6217,19 +6361,9 @@ export const Operation: MessageFns<Operation> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {
-        id: 0,
-        timeoutMs: 0,
-        trace: noBytes,
-        operation: undefined,
-        valueBytesMax: undefined,
-        token: undefined,
-        acceptsStaged: undefined,
-      } as any;
+      const message = createBaseOperation() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -6455,6 +6589,10 @@ export const Operation: MessageFns<Operation> = {
   },
 };
 
+function createBaseLogPosition(): LogPosition {
+  return { lineage: 0, generation: 0, index: 0 };
+}
+
 export const LogPosition: MessageFns<LogPosition> = {
   encode(message: LogPosition, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.lineage !== 0) {
@@ -6478,11 +6616,9 @@ export const LogPosition: MessageFns<LogPosition> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { lineage: 0, generation: 0, index: 0 } as any;
+      const message = createBaseLogPosition() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -6520,6 +6656,10 @@ export const LogPosition: MessageFns<LogPosition> = {
     }
   },
 };
+
+function createBaseOperationResult(): OperationResult {
+  return { id: 0, staged: undefined, withheldBytes: undefined, result: undefined };
+}
 
 export const OperationResult: MessageFns<OperationResult> = {
   encode(message: OperationResult, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -6609,11 +6749,9 @@ export const OperationResult: MessageFns<OperationResult> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { id: 0, staged: undefined, withheldBytes: undefined, result: undefined } as any;
+      const message = createBaseOperationResult() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -6820,6 +6958,10 @@ export const OperationResult: MessageFns<OperationResult> = {
   },
 };
 
+function createBaseOperationError(): OperationError {
+  return { reason: "", message: "", metadata: {} };
+}
+
 export const OperationError: MessageFns<OperationError> = {
   encode(message: OperationError, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.reason !== "") {
@@ -6843,11 +6985,9 @@ export const OperationError: MessageFns<OperationError> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { reason: "", message: "", metadata: {} } as any;
+      const message = createBaseOperationError() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -6889,6 +7029,10 @@ export const OperationError: MessageFns<OperationError> = {
   },
 };
 
+function createBaseOperationError_MetadataEntry(): OperationError_MetadataEntry {
+  return { key: "", value: "" };
+}
+
 export const OperationError_MetadataEntry: MessageFns<OperationError_MetadataEntry> = {
   encode(message: OperationError_MetadataEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key !== "") {
@@ -6909,11 +7053,9 @@ export const OperationError_MetadataEntry: MessageFns<OperationError_MetadataEnt
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { key: "", value: "" } as any;
+      const message = createBaseOperationError_MetadataEntry() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -6944,6 +7086,10 @@ export const OperationError_MetadataEntry: MessageFns<OperationError_MetadataEnt
   },
 };
 
+function createBaseSessionRequest(): SessionRequest {
+  return { operations: [], cancelled: [] };
+}
+
 export const SessionRequest: MessageFns<SessionRequest> = {
   encode(message: SessionRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.operations) {
@@ -6968,11 +7114,9 @@ export const SessionRequest: MessageFns<SessionRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { operations: [], cancelled: [] } as any;
+      const message = createBaseSessionRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -7013,6 +7157,10 @@ export const SessionRequest: MessageFns<SessionRequest> = {
   },
 };
 
+function createBaseSessionResponse(): SessionResponse {
+  return { results: [], view: undefined };
+}
+
 export const SessionResponse: MessageFns<SessionResponse> = {
   encode(message: SessionResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.results) {
@@ -7033,11 +7181,9 @@ export const SessionResponse: MessageFns<SessionResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { results: [], view: undefined } as any;
+      const message = createBaseSessionResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {

@@ -399,6 +399,10 @@ export interface SnapshotRecord {
   readonly value: Uint8Array;
 }
 
+function createBaseRequestId(): RequestId {
+  return { clientId: noBytes, seq: 0, answeredBelow: 0 };
+}
+
 export const RequestId: MessageFns<RequestId> = {
   encode(message: RequestId, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.clientId.length !== 0) {
@@ -422,11 +426,9 @@ export const RequestId: MessageFns<RequestId> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { clientId: noBytes, seq: 0, answeredBelow: 0 } as any;
+      const message = createBaseRequestId() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -465,6 +467,10 @@ export const RequestId: MessageFns<RequestId> = {
   },
 };
 
+function createBaseEntryId(): EntryId {
+  return { generation: 0, index: 0 };
+}
+
 export const EntryId: MessageFns<EntryId> = {
   encode(message: EntryId, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.generation !== 0) {
@@ -485,11 +491,9 @@ export const EntryId: MessageFns<EntryId> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { generation: 0, index: 0 } as any;
+      const message = createBaseEntryId() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -519,6 +523,21 @@ export const EntryId: MessageFns<EntryId> = {
     }
   },
 };
+
+function createBaseEnvelope(): Envelope {
+  return {
+    generation: 0,
+    index: 0,
+    at: 0,
+    request: undefined,
+    trace: noBytes,
+    payload: noBytes,
+    checksum: 0,
+    isGroup: false,
+    revision: undefined,
+    clockOffsetMs: undefined,
+  };
+}
 
 export const Envelope: MessageFns<Envelope> = {
   encode(message: Envelope, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -564,22 +583,9 @@ export const Envelope: MessageFns<Envelope> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {
-        generation: 0,
-        index: 0,
-        at: 0,
-        request: undefined,
-        trace: noBytes,
-        payload: noBytes,
-        checksum: 0,
-        isGroup: false,
-        revision: undefined,
-        clockOffsetMs: undefined,
-      } as any;
+      const message = createBaseEnvelope() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -674,6 +680,10 @@ export const Envelope: MessageFns<Envelope> = {
   },
 };
 
+function createBaseRaftGroup(): RaftGroup {
+  return { members: [], removed: [] };
+}
+
 export const RaftGroup: MessageFns<RaftGroup> = {
   encode(message: RaftGroup, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.members) {
@@ -694,11 +704,9 @@ export const RaftGroup: MessageFns<RaftGroup> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { members: [], removed: [] } as any;
+      const message = createBaseRaftGroup() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -729,6 +737,10 @@ export const RaftGroup: MessageFns<RaftGroup> = {
   },
 };
 
+function createBaseGroupMember(): GroupMember {
+  return { id: "", address: "", learner: false, seen: false };
+}
+
 export const GroupMember: MessageFns<GroupMember> = {
   encode(message: GroupMember, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "") {
@@ -755,11 +767,9 @@ export const GroupMember: MessageFns<GroupMember> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { id: "", address: "", learner: false, seen: false } as any;
+      const message = createBaseGroupMember() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -806,6 +816,10 @@ export const GroupMember: MessageFns<GroupMember> = {
   },
 };
 
+function createBaseRaftSnapshot(): RaftSnapshot {
+  return { at: undefined, time: 0, group: undefined, state: noBytes };
+}
+
 export const RaftSnapshot: MessageFns<RaftSnapshot> = {
   encode(message: RaftSnapshot, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.at !== undefined) {
@@ -832,11 +846,9 @@ export const RaftSnapshot: MessageFns<RaftSnapshot> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { at: undefined, time: 0, group: undefined, state: noBytes } as any;
+      const message = createBaseRaftSnapshot() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -883,6 +895,10 @@ export const RaftSnapshot: MessageFns<RaftSnapshot> = {
   },
 };
 
+function createBaseBlock(): Block {
+  return { chainId: 0, previous: undefined, entries: [] };
+}
+
 export const Block: MessageFns<Block> = {
   encode(message: Block, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.chainId !== 0) {
@@ -906,11 +922,9 @@ export const Block: MessageFns<Block> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { chainId: 0, previous: undefined, entries: [] } as any;
+      const message = createBaseBlock() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -948,6 +962,10 @@ export const Block: MessageFns<Block> = {
     }
   },
 };
+
+function createBaseChainRecord(): ChainRecord {
+  return { record: undefined };
+}
 
 export const ChainRecord: MessageFns<ChainRecord> = {
   encode(message: ChainRecord, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1001,11 +1019,9 @@ export const ChainRecord: MessageFns<ChainRecord> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { record: undefined } as any;
+      const message = createBaseChainRecord() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1116,6 +1132,10 @@ export const ChainRecord: MessageFns<ChainRecord> = {
   },
 };
 
+function createBaseTxnRecord(): TxnRecord {
+  return { changes: [], succeeded: false, fingerprint: 0, deletedRanges: [] };
+}
+
 export const TxnRecord: MessageFns<TxnRecord> = {
   encode(message: TxnRecord, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.changes) {
@@ -1142,11 +1162,9 @@ export const TxnRecord: MessageFns<TxnRecord> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { changes: [], succeeded: false, fingerprint: 0, deletedRanges: [] } as any;
+      const message = createBaseTxnRecord() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1193,6 +1211,10 @@ export const TxnRecord: MessageFns<TxnRecord> = {
   },
 };
 
+function createBaseDeletedRange(): DeletedRange {
+  return { from: noBytes, to: noBytes, keys: 0 };
+}
+
 export const DeletedRange: MessageFns<DeletedRange> = {
   encode(message: DeletedRange, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.from.length !== 0) {
@@ -1216,11 +1238,9 @@ export const DeletedRange: MessageFns<DeletedRange> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { from: noBytes, to: noBytes, keys: 0 } as any;
+      const message = createBaseDeletedRange() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1259,6 +1279,10 @@ export const DeletedRange: MessageFns<DeletedRange> = {
   },
 };
 
+function createBaseChange(): Change {
+  return { change: undefined };
+}
+
 export const Change: MessageFns<Change> = {
   encode(message: Change, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     switch (message.change?.$case) {
@@ -1281,11 +1305,9 @@ export const Change: MessageFns<Change> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { change: undefined } as any;
+      const message = createBaseChange() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1315,6 +1337,17 @@ export const Change: MessageFns<Change> = {
     }
   },
 };
+
+function createBasePutRecord(): PutRecord {
+  return {
+    key: noBytes,
+    value: noBytes,
+    createRevision: 0,
+    version: 0,
+    lease: undefined,
+    replaced: undefined,
+  };
+}
 
 export const PutRecord: MessageFns<PutRecord> = {
   encode(message: PutRecord, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1348,18 +1381,9 @@ export const PutRecord: MessageFns<PutRecord> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {
-        key: noBytes,
-        value: noBytes,
-        createRevision: 0,
-        version: 0,
-        lease: undefined,
-        replaced: undefined,
-      } as any;
+      const message = createBasePutRecord() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1422,6 +1446,10 @@ export const PutRecord: MessageFns<PutRecord> = {
   },
 };
 
+function createBaseDeleteRecord(): DeleteRecord {
+  return { key: noBytes, existed: false, replaced: undefined };
+}
+
 export const DeleteRecord: MessageFns<DeleteRecord> = {
   encode(message: DeleteRecord, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
@@ -1445,11 +1473,9 @@ export const DeleteRecord: MessageFns<DeleteRecord> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { key: noBytes, existed: false, replaced: undefined } as any;
+      const message = createBaseDeleteRecord() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1488,6 +1514,10 @@ export const DeleteRecord: MessageFns<DeleteRecord> = {
   },
 };
 
+function createBaseVersion(): Version {
+  return { revision: 0, index: 0 };
+}
+
 export const Version: MessageFns<Version> = {
   encode(message: Version, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.revision !== 0) {
@@ -1508,11 +1538,9 @@ export const Version: MessageFns<Version> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { revision: 0, index: 0 } as any;
+      const message = createBaseVersion() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1543,6 +1571,10 @@ export const Version: MessageFns<Version> = {
   },
 };
 
+function createBaseLeaseGranted(): LeaseGranted {
+  return { id: "0", ttlSeconds: 0, fingerprint: 0 };
+}
+
 export const LeaseGranted: MessageFns<LeaseGranted> = {
   encode(message: LeaseGranted, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "0") {
@@ -1566,11 +1598,9 @@ export const LeaseGranted: MessageFns<LeaseGranted> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { id: "0", ttlSeconds: 0, fingerprint: 0 } as any;
+      const message = createBaseLeaseGranted() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1609,6 +1639,10 @@ export const LeaseGranted: MessageFns<LeaseGranted> = {
   },
 };
 
+function createBaseLeaseEnded(): LeaseEnded {
+  return { id: "0", expired: false, keys: [], fingerprint: 0 };
+}
+
 export const LeaseEnded: MessageFns<LeaseEnded> = {
   encode(message: LeaseEnded, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "0") {
@@ -1635,11 +1669,9 @@ export const LeaseEnded: MessageFns<LeaseEnded> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { id: "0", expired: false, keys: [], fingerprint: 0 } as any;
+      const message = createBaseLeaseEnded() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1686,6 +1718,10 @@ export const LeaseEnded: MessageFns<LeaseEnded> = {
   },
 };
 
+function createBaseLeasesCheckpointed(): LeasesCheckpointed {
+  return { leases: [] };
+}
+
 export const LeasesCheckpointed: MessageFns<LeasesCheckpointed> = {
   encode(message: LeasesCheckpointed, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.leases) {
@@ -1703,11 +1739,9 @@ export const LeasesCheckpointed: MessageFns<LeasesCheckpointed> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { leases: [] } as any;
+      const message = createBaseLeasesCheckpointed() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1730,6 +1764,10 @@ export const LeasesCheckpointed: MessageFns<LeasesCheckpointed> = {
   },
 };
 
+function createBaseLeaseCheckpoint(): LeaseCheckpoint {
+  return { id: "0", leftMs: undefined };
+}
+
 export const LeaseCheckpoint: MessageFns<LeaseCheckpoint> = {
   encode(message: LeaseCheckpoint, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "0") {
@@ -1750,11 +1788,9 @@ export const LeaseCheckpoint: MessageFns<LeaseCheckpoint> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { id: "0", leftMs: undefined } as any;
+      const message = createBaseLeaseCheckpoint() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1785,6 +1821,10 @@ export const LeaseCheckpoint: MessageFns<LeaseCheckpoint> = {
   },
 };
 
+function createBaseTokensProlonged(): TokensProlonged {
+  return { tokens: [], expired: [] };
+}
+
 export const TokensProlonged: MessageFns<TokensProlonged> = {
   encode(message: TokensProlonged, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.tokens) {
@@ -1805,11 +1845,9 @@ export const TokensProlonged: MessageFns<TokensProlonged> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { tokens: [], expired: [] } as any;
+      const message = createBaseTokensProlonged() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1840,6 +1878,10 @@ export const TokensProlonged: MessageFns<TokensProlonged> = {
   },
 };
 
+function createBaseProlongedToken(): ProlongedToken {
+  return { id: "", expiresAt: 0 };
+}
+
 export const ProlongedToken: MessageFns<ProlongedToken> = {
   encode(message: ProlongedToken, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "") {
@@ -1860,11 +1902,9 @@ export const ProlongedToken: MessageFns<ProlongedToken> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { id: "", expiresAt: 0 } as any;
+      const message = createBaseProlongedToken() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1895,6 +1935,10 @@ export const ProlongedToken: MessageFns<ProlongedToken> = {
   },
 };
 
+function createBaseRefused(): Refused {
+  return { fingerprint: 0 };
+}
+
 export const Refused: MessageFns<Refused> = {
   encode(message: Refused, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.fingerprint !== 0) {
@@ -1912,11 +1956,9 @@ export const Refused: MessageFns<Refused> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { fingerprint: 0 } as any;
+      const message = createBaseRefused() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 13) {
@@ -1938,6 +1980,20 @@ export const Refused: MessageFns<Refused> = {
     }
   },
 };
+
+function createBaseAuthChanged(): AuthChanged {
+  return {
+    enabled: false,
+    tokenKey: noBytes,
+    users: [],
+    removedUsers: [],
+    roles: [],
+    removedRoles: [],
+    fingerprint: 0,
+    revision: 0,
+    standby: undefined,
+  };
+}
 
 export const AuthChanged: MessageFns<AuthChanged> = {
   encode(message: AuthChanged, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1980,21 +2036,9 @@ export const AuthChanged: MessageFns<AuthChanged> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {
-        enabled: false,
-        tokenKey: noBytes,
-        users: [],
-        removedUsers: [],
-        roles: [],
-        removedRoles: [],
-        fingerprint: 0,
-        revision: 0,
-        standby: undefined,
-      } as any;
+      const message = createBaseAuthChanged() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -2081,6 +2125,10 @@ export const AuthChanged: MessageFns<AuthChanged> = {
   },
 };
 
+function createBaseSessionsExpired(): SessionsExpired {
+  return { clientIds: [] };
+}
+
 export const SessionsExpired: MessageFns<SessionsExpired> = {
   encode(message: SessionsExpired, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.clientIds) {
@@ -2098,11 +2146,9 @@ export const SessionsExpired: MessageFns<SessionsExpired> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { clientIds: [] } as any;
+      const message = createBaseSessionsExpired() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -2125,6 +2171,10 @@ export const SessionsExpired: MessageFns<SessionsExpired> = {
   },
 };
 
+function createBaseNothing(): Nothing {
+  return {};
+}
+
 export const Nothing: MessageFns<Nothing> = {
   encode(_: Nothing, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -2139,11 +2189,9 @@ export const Nothing: MessageFns<Nothing> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBaseNothing() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -2157,6 +2205,10 @@ export const Nothing: MessageFns<Nothing> = {
     }
   },
 };
+
+function createBaseCompacted(): Compacted {
+  return { revision: 0, isLeap: undefined };
+}
 
 export const Compacted: MessageFns<Compacted> = {
   encode(message: Compacted, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -2178,11 +2230,9 @@ export const Compacted: MessageFns<Compacted> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { revision: 0, isLeap: undefined } as any;
+      const message = createBaseCompacted() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -2213,6 +2263,10 @@ export const Compacted: MessageFns<Compacted> = {
   },
 };
 
+function createBaseStoredWatermark(): StoredWatermark {
+  return { generation: 0, index: 0, compacted: 0, revision: 0 };
+}
+
 export const StoredWatermark: MessageFns<StoredWatermark> = {
   encode(message: StoredWatermark, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.generation !== 0) {
@@ -2239,11 +2293,9 @@ export const StoredWatermark: MessageFns<StoredWatermark> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { generation: 0, index: 0, compacted: 0, revision: 0 } as any;
+      const message = createBaseStoredWatermark() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -2290,6 +2342,18 @@ export const StoredWatermark: MessageFns<StoredWatermark> = {
   },
 };
 
+function createBaseStoredObject(): StoredObject {
+  return {
+    value: noBytes,
+    createRevision: 0,
+    modRevision: 0,
+    version: 0,
+    lease: undefined,
+    index: 0,
+    replaced: undefined,
+  };
+}
+
 export const StoredObject: MessageFns<StoredObject> = {
   encode(message: StoredObject, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.value.length !== 0) {
@@ -2325,19 +2389,9 @@ export const StoredObject: MessageFns<StoredObject> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {
-        value: noBytes,
-        createRevision: 0,
-        modRevision: 0,
-        version: 0,
-        lease: undefined,
-        index: 0,
-        replaced: undefined,
-      } as any;
+      const message = createBaseStoredObject() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -2408,6 +2462,10 @@ export const StoredObject: MessageFns<StoredObject> = {
   },
 };
 
+function createBaseStoredLease(): StoredLease {
+  return { ttlSeconds: 0, checkpointMs: undefined };
+}
+
 export const StoredLease: MessageFns<StoredLease> = {
   encode(message: StoredLease, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.ttlSeconds !== 0) {
@@ -2428,11 +2486,9 @@ export const StoredLease: MessageFns<StoredLease> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { ttlSeconds: 0, checkpointMs: undefined } as any;
+      const message = createBaseStoredLease() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -2462,6 +2518,19 @@ export const StoredLease: MessageFns<StoredLease> = {
     }
   },
 };
+
+function createBaseOutcome(): Outcome {
+  return {
+    revision: 0,
+    generation: 0,
+    existed: false,
+    index: 0,
+    succeeded: undefined,
+    fingerprint: 0,
+    refused: undefined,
+    lease: undefined,
+  };
+}
 
 export const Outcome: MessageFns<Outcome> = {
   encode(message: Outcome, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -2501,20 +2570,9 @@ export const Outcome: MessageFns<Outcome> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {
-        revision: 0,
-        generation: 0,
-        existed: false,
-        index: 0,
-        succeeded: undefined,
-        fingerprint: 0,
-        refused: undefined,
-        lease: undefined,
-      } as any;
+      const message = createBaseOutcome() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -2593,6 +2651,10 @@ export const Outcome: MessageFns<Outcome> = {
   },
 };
 
+function createBaseSessionRecord(): SessionRecord {
+  return { answeredBelow: 0, lastAt: 0, expired: false, expiredAt: 0 };
+}
+
 export const SessionRecord: MessageFns<SessionRecord> = {
   encode(message: SessionRecord, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.answeredBelow !== 0) {
@@ -2619,11 +2681,9 @@ export const SessionRecord: MessageFns<SessionRecord> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { answeredBelow: 0, lastAt: 0, expired: false, expiredAt: 0 } as any;
+      const message = createBaseSessionRecord() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -2670,6 +2730,10 @@ export const SessionRecord: MessageFns<SessionRecord> = {
   },
 };
 
+function createBaseEpochRanges(): EpochRanges {
+  return { epochRanges: [] };
+}
+
 export const EpochRanges: MessageFns<EpochRanges> = {
   encode(message: EpochRanges, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.epochRanges) {
@@ -2687,11 +2751,9 @@ export const EpochRanges: MessageFns<EpochRanges> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { epochRanges: [] } as any;
+      const message = createBaseEpochRanges() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -2713,6 +2775,10 @@ export const EpochRanges: MessageFns<EpochRanges> = {
     }
   },
 };
+
+function createBaseEpochRange(): EpochRange {
+  return { generation: 0, first: 0, last: 0 };
+}
 
 export const EpochRange: MessageFns<EpochRange> = {
   encode(message: EpochRange, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -2737,11 +2803,9 @@ export const EpochRange: MessageFns<EpochRange> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { generation: 0, first: 0, last: 0 } as any;
+      const message = createBaseEpochRange() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -2779,6 +2843,28 @@ export const EpochRange: MessageFns<EpochRange> = {
     }
   },
 };
+
+function createBaseHopRecord(): HopRecord {
+  return {
+    end: undefined,
+    first: 0,
+    node: "",
+    epoch: 0,
+    position: 0,
+    role: "",
+    predecessor: "",
+    arrived: 0,
+    appended: 0,
+    writing: 0,
+    synced: 0,
+    forwarded: 0,
+    acked: 0,
+    committed: 0,
+    acknowledged: 0,
+    arrivals: [],
+    cut: false,
+  };
+}
 
 export const HopRecord: MessageFns<HopRecord> = {
   encode(message: HopRecord, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -2849,29 +2935,9 @@ export const HopRecord: MessageFns<HopRecord> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {
-        end: undefined,
-        first: 0,
-        node: "",
-        epoch: 0,
-        position: 0,
-        role: "",
-        predecessor: "",
-        arrived: 0,
-        appended: 0,
-        writing: 0,
-        synced: 0,
-        forwarded: 0,
-        acked: 0,
-        committed: 0,
-        acknowledged: 0,
-        arrivals: [],
-        cut: false,
-      } as any;
+      const message = createBaseHopRecord() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -3032,6 +3098,20 @@ export const HopRecord: MessageFns<HopRecord> = {
   },
 };
 
+function createBaseSnapshotBase(): SnapshotBase {
+  return {
+    at: undefined,
+    chunks: 0,
+    objects: 0,
+    sessions: 0,
+    time: 0,
+    stateHash: "",
+    epochRanges: [],
+    revision: 0,
+    clockOffsetMs: undefined,
+  };
+}
+
 export const SnapshotBase: MessageFns<SnapshotBase> = {
   encode(message: SnapshotBase, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.at !== undefined) {
@@ -3073,21 +3153,9 @@ export const SnapshotBase: MessageFns<SnapshotBase> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {
-        at: undefined,
-        chunks: 0,
-        objects: 0,
-        sessions: 0,
-        time: 0,
-        stateHash: "",
-        epochRanges: [],
-        revision: 0,
-        clockOffsetMs: undefined,
-      } as any;
+      const message = createBaseSnapshotBase() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -3174,6 +3242,10 @@ export const SnapshotBase: MessageFns<SnapshotBase> = {
   },
 };
 
+function createBaseTransferProgress(): TransferProgress {
+  return { index: 0, through: noBytes, bytes: 0 };
+}
+
 export const TransferProgress: MessageFns<TransferProgress> = {
   encode(message: TransferProgress, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.index !== 0) {
@@ -3197,11 +3269,9 @@ export const TransferProgress: MessageFns<TransferProgress> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { index: 0, through: noBytes, bytes: 0 } as any;
+      const message = createBaseTransferProgress() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -3240,6 +3310,10 @@ export const TransferProgress: MessageFns<TransferProgress> = {
   },
 };
 
+function createBaseSnapshotChunk(): SnapshotChunk {
+  return { at: undefined, sequence: 0, last: false, records: [], checksum: 0 };
+}
+
 export const SnapshotChunk: MessageFns<SnapshotChunk> = {
   encode(message: SnapshotChunk, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.at !== undefined) {
@@ -3269,11 +3343,9 @@ export const SnapshotChunk: MessageFns<SnapshotChunk> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { at: undefined, sequence: 0, last: false, records: [], checksum: 0 } as any;
+      const message = createBaseSnapshotChunk() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -3328,6 +3400,10 @@ export const SnapshotChunk: MessageFns<SnapshotChunk> = {
   },
 };
 
+function createBaseSnapshotRecord(): SnapshotRecord {
+  return { key: noBytes, value: noBytes };
+}
+
 export const SnapshotRecord: MessageFns<SnapshotRecord> = {
   encode(message: SnapshotRecord, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.key.length !== 0) {
@@ -3348,11 +3424,9 @@ export const SnapshotRecord: MessageFns<SnapshotRecord> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { key: noBytes, value: noBytes } as any;
+      const message = createBaseSnapshotRecord() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {

@@ -183,6 +183,10 @@ export interface ProposalResult {
   readonly result: Uint8Array;
 }
 
+function createBaseMeetRequest(): MeetRequest {
+  return { caller: undefined };
+}
+
 export const MeetRequest: MessageFns<MeetRequest> = {
   encode(message: MeetRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.caller !== undefined) {
@@ -200,11 +204,9 @@ export const MeetRequest: MessageFns<MeetRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { caller: undefined } as any;
+      const message = createBaseMeetRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -226,6 +228,10 @@ export const MeetRequest: MessageFns<MeetRequest> = {
     }
   },
 };
+
+function createBaseListedCaller(): ListedCaller {
+  return { id: "", address: "", clusterId: "", expectedId: "" };
+}
 
 export const ListedCaller: MessageFns<ListedCaller> = {
   encode(message: ListedCaller, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -253,11 +259,9 @@ export const ListedCaller: MessageFns<ListedCaller> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { id: "", address: "", clusterId: "", expectedId: "" } as any;
+      const message = createBaseListedCaller() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -304,6 +308,10 @@ export const ListedCaller: MessageFns<ListedCaller> = {
   },
 };
 
+function createBaseMeetResponse(): MeetResponse {
+  return { id: "", clusterId: "", list: "", token: "", pledge: "" };
+}
+
 export const MeetResponse: MessageFns<MeetResponse> = {
   encode(message: MeetResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== "") {
@@ -333,11 +341,9 @@ export const MeetResponse: MessageFns<MeetResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { id: "", clusterId: "", list: "", token: "", pledge: "" } as any;
+      const message = createBaseMeetResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -392,6 +398,10 @@ export const MeetResponse: MessageFns<MeetResponse> = {
   },
 };
 
+function createBaseProbeAddressRequest(): ProbeAddressRequest {
+  return { address: "" };
+}
+
 export const ProbeAddressRequest: MessageFns<ProbeAddressRequest> = {
   encode(message: ProbeAddressRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.address !== "") {
@@ -409,11 +419,9 @@ export const ProbeAddressRequest: MessageFns<ProbeAddressRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { address: "" } as any;
+      const message = createBaseProbeAddressRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -436,6 +444,10 @@ export const ProbeAddressRequest: MessageFns<ProbeAddressRequest> = {
   },
 };
 
+function createBaseProbeAddressResponse(): ProbeAddressResponse {
+  return { isReachable: false };
+}
+
 export const ProbeAddressResponse: MessageFns<ProbeAddressResponse> = {
   encode(message: ProbeAddressResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.isReachable !== false) {
@@ -453,11 +465,9 @@ export const ProbeAddressResponse: MessageFns<ProbeAddressResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { isReachable: false } as any;
+      const message = createBaseProbeAddressResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -480,6 +490,10 @@ export const ProbeAddressResponse: MessageFns<ProbeAddressResponse> = {
   },
 };
 
+function createBasePrepareRecordsRequest(): PrepareRecordsRequest {
+  return { records: 0 };
+}
+
 export const PrepareRecordsRequest: MessageFns<PrepareRecordsRequest> = {
   encode(message: PrepareRecordsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.records !== 0) {
@@ -497,11 +511,9 @@ export const PrepareRecordsRequest: MessageFns<PrepareRecordsRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { records: 0 } as any;
+      const message = createBasePrepareRecordsRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -524,6 +536,10 @@ export const PrepareRecordsRequest: MessageFns<PrepareRecordsRequest> = {
   },
 };
 
+function createBasePrepareRecordsResponse(): PrepareRecordsResponse {
+  return {};
+}
+
 export const PrepareRecordsResponse: MessageFns<PrepareRecordsResponse> = {
   encode(_: PrepareRecordsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -538,11 +554,9 @@ export const PrepareRecordsResponse: MessageFns<PrepareRecordsResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBasePrepareRecordsResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -556,6 +570,10 @@ export const PrepareRecordsResponse: MessageFns<PrepareRecordsResponse> = {
     }
   },
 };
+
+function createBaseRaftMessage(): RaftMessage {
+  return { from: "", to: "", term: 0, clusterId: noBytes, message: undefined, address: "" };
+}
 
 export const RaftMessage: MessageFns<RaftMessage> = {
   encode(message: RaftMessage, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -621,11 +639,9 @@ export const RaftMessage: MessageFns<RaftMessage> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { from: "", to: "", term: 0, clusterId: noBytes, message: undefined, address: "" } as any;
+      const message = createBaseRaftMessage() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -768,6 +784,10 @@ export const RaftMessage: MessageFns<RaftMessage> = {
   },
 };
 
+function createBaseVoteRequest(): VoteRequest {
+  return { preVote: false, last: undefined, transfer: false };
+}
+
 export const VoteRequest: MessageFns<VoteRequest> = {
   encode(message: VoteRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.preVote !== false) {
@@ -791,11 +811,9 @@ export const VoteRequest: MessageFns<VoteRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { preVote: false, last: undefined, transfer: false } as any;
+      const message = createBaseVoteRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -834,6 +852,10 @@ export const VoteRequest: MessageFns<VoteRequest> = {
   },
 };
 
+function createBaseVoteResponse(): VoteResponse {
+  return { preVote: false, granted: false };
+}
+
 export const VoteResponse: MessageFns<VoteResponse> = {
   encode(message: VoteResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.preVote !== false) {
@@ -854,11 +876,9 @@ export const VoteResponse: MessageFns<VoteResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { preVote: false, granted: false } as any;
+      const message = createBaseVoteResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -889,6 +909,10 @@ export const VoteResponse: MessageFns<VoteResponse> = {
   },
 };
 
+function createBaseAppendRequest(): AppendRequest {
+  return { previous: undefined, blocks: [], commit: 0, round: 0, acknowledged: undefined };
+}
+
 export const AppendRequest: MessageFns<AppendRequest> = {
   encode(message: AppendRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.previous !== undefined) {
@@ -918,11 +942,9 @@ export const AppendRequest: MessageFns<AppendRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { previous: undefined, blocks: [], commit: 0, round: 0, acknowledged: undefined } as any;
+      const message = createBaseAppendRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -977,6 +999,10 @@ export const AppendRequest: MessageFns<AppendRequest> = {
   },
 };
 
+function createBaseAppendResponse(): AppendResponse {
+  return { accepted: false, match: 0, conflict: undefined, round: 0 };
+}
+
 export const AppendResponse: MessageFns<AppendResponse> = {
   encode(message: AppendResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.accepted !== false) {
@@ -1003,11 +1029,9 @@ export const AppendResponse: MessageFns<AppendResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { accepted: false, match: 0, conflict: undefined, round: 0 } as any;
+      const message = createBaseAppendResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1054,6 +1078,10 @@ export const AppendResponse: MessageFns<AppendResponse> = {
   },
 };
 
+function createBaseSnapshotRequest(): SnapshotRequest {
+  return { snapshot: undefined, round: 0, acknowledged: undefined };
+}
+
 export const SnapshotRequest: MessageFns<SnapshotRequest> = {
   encode(message: SnapshotRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.snapshot !== undefined) {
@@ -1077,11 +1105,9 @@ export const SnapshotRequest: MessageFns<SnapshotRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { snapshot: undefined, round: 0, acknowledged: undefined } as any;
+      const message = createBaseSnapshotRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1120,6 +1146,10 @@ export const SnapshotRequest: MessageFns<SnapshotRequest> = {
   },
 };
 
+function createBaseTimeoutNow(): TimeoutNow {
+  return {};
+}
+
 export const TimeoutNow: MessageFns<TimeoutNow> = {
   encode(_: TimeoutNow, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -1134,11 +1164,9 @@ export const TimeoutNow: MessageFns<TimeoutNow> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBaseTimeoutNow() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -1152,6 +1180,10 @@ export const TimeoutNow: MessageFns<TimeoutNow> = {
     }
   },
 };
+
+function createBaseReadRequest(): ReadRequest {
+  return { id: 0 };
+}
 
 export const ReadRequest: MessageFns<ReadRequest> = {
   encode(message: ReadRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1170,11 +1202,9 @@ export const ReadRequest: MessageFns<ReadRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { id: 0 } as any;
+      const message = createBaseReadRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1196,6 +1226,10 @@ export const ReadRequest: MessageFns<ReadRequest> = {
     }
   },
 };
+
+function createBaseReadResult(): ReadResult {
+  return { id: 0, reason: "", index: 0 };
+}
 
 export const ReadResult: MessageFns<ReadResult> = {
   encode(message: ReadResult, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1220,11 +1254,9 @@ export const ReadResult: MessageFns<ReadResult> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { id: 0, reason: "", index: 0 } as any;
+      const message = createBaseReadResult() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1263,6 +1295,10 @@ export const ReadResult: MessageFns<ReadResult> = {
   },
 };
 
+function createBaseRemoved(): Removed {
+  return {};
+}
+
 export const Removed: MessageFns<Removed> = {
   encode(_: Removed, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -1277,11 +1313,9 @@ export const Removed: MessageFns<Removed> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBaseRemoved() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -1295,6 +1329,10 @@ export const Removed: MessageFns<Removed> = {
     }
   },
 };
+
+function createBaseProposal(): Proposal {
+  return { id: 0, request: undefined, payload: noBytes, trace: noBytes, change: undefined };
+}
 
 export const Proposal: MessageFns<Proposal> = {
   encode(message: Proposal, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -1325,11 +1363,9 @@ export const Proposal: MessageFns<Proposal> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { id: 0, request: undefined, payload: noBytes, trace: noBytes, change: undefined } as any;
+      const message = createBaseProposal() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -1384,6 +1420,10 @@ export const Proposal: MessageFns<Proposal> = {
   },
 };
 
+function createBaseGroupChange(): GroupChange {
+  return { change: undefined };
+}
+
 export const GroupChange: MessageFns<GroupChange> = {
   encode(message: GroupChange, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     switch (message.change?.$case) {
@@ -1409,11 +1449,9 @@ export const GroupChange: MessageFns<GroupChange> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { change: undefined } as any;
+      const message = createBaseGroupChange() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -1452,6 +1490,10 @@ export const GroupChange: MessageFns<GroupChange> = {
   },
 };
 
+function createBaseProposalResult(): ProposalResult {
+  return { id: 0, reason: "", index: 0, result: noBytes };
+}
+
 export const ProposalResult: MessageFns<ProposalResult> = {
   encode(message: ProposalResult, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.id !== 0) {
@@ -1478,11 +1520,9 @@ export const ProposalResult: MessageFns<ProposalResult> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { id: 0, reason: "", index: 0, result: noBytes } as any;
+      const message = createBaseProposalResult() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {

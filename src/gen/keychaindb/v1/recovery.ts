@@ -99,6 +99,10 @@ export interface Succession {
   readonly group: RaftGroup | undefined;
 }
 
+function createBaseSurveyRequest(): SurveyRequest {
+  return {};
+}
+
 export const SurveyRequest: MessageFns<SurveyRequest> = {
   encode(_: SurveyRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -113,11 +117,9 @@ export const SurveyRequest: MessageFns<SurveyRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBaseSurveyRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -131,6 +133,22 @@ export const SurveyRequest: MessageFns<SurveyRequest> = {
     }
   },
 };
+
+function createBaseSurvivor(): Survivor {
+  return {
+    id: "",
+    address: "",
+    clusterId: noBytes,
+    view: undefined,
+    coordinator: "",
+    group: undefined,
+    hasLeader: false,
+    copy: undefined,
+    isStarting: false,
+    wallMs: undefined,
+    hasFallback: undefined,
+  };
+}
 
 export const Survivor: MessageFns<Survivor> = {
   encode(message: Survivor, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -179,23 +197,9 @@ export const Survivor: MessageFns<Survivor> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {
-        id: "",
-        address: "",
-        clusterId: noBytes,
-        view: undefined,
-        coordinator: "",
-        group: undefined,
-        hasLeader: false,
-        copy: undefined,
-        isStarting: false,
-        wallMs: undefined,
-        hasFallback: undefined,
-      } as any;
+      const message = createBaseSurvivor() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -298,6 +302,18 @@ export const Survivor: MessageFns<Survivor> = {
   },
 };
 
+function createBaseSurvivingCopy(): SurvivingCopy {
+  return {
+    storeId: noBytes,
+    last: undefined,
+    revision: 0,
+    lastAt: 0,
+    hasReadLease: false,
+    damage: "",
+    clientUrls: [],
+  };
+}
+
 export const SurvivingCopy: MessageFns<SurvivingCopy> = {
   encode(message: SurvivingCopy, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.storeId.length !== 0) {
@@ -333,19 +349,9 @@ export const SurvivingCopy: MessageFns<SurvivingCopy> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {
-        storeId: noBytes,
-        last: undefined,
-        revision: 0,
-        lastAt: 0,
-        hasReadLease: false,
-        damage: "",
-        clientUrls: [],
-      } as any;
+      const message = createBaseSurvivingCopy() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -416,6 +422,10 @@ export const SurvivingCopy: MessageFns<SurvivingCopy> = {
   },
 };
 
+function createBaseRecoverRequest(): RecoverRequest {
+  return { confirmed: undefined };
+}
+
 export const RecoverRequest: MessageFns<RecoverRequest> = {
   encode(message: RecoverRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.confirmed !== undefined) {
@@ -433,11 +443,9 @@ export const RecoverRequest: MessageFns<RecoverRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { confirmed: undefined } as any;
+      const message = createBaseRecoverRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -459,6 +467,18 @@ export const RecoverRequest: MessageFns<RecoverRequest> = {
     }
   },
 };
+
+function createBaseRecoveryPlan(): RecoveryPlan {
+  return {
+    clusterId: noBytes,
+    planner: "",
+    kept: "",
+    copy: undefined,
+    wasServing: false,
+    rejoining: [],
+    lost: [],
+  };
+}
 
 export const RecoveryPlan: MessageFns<RecoveryPlan> = {
   encode(message: RecoveryPlan, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -495,19 +515,9 @@ export const RecoveryPlan: MessageFns<RecoveryPlan> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {
-        clusterId: noBytes,
-        planner: "",
-        kept: "",
-        copy: undefined,
-        wasServing: false,
-        rejoining: [],
-        lost: [],
-      } as any;
+      const message = createBaseRecoveryPlan() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -578,6 +588,10 @@ export const RecoveryPlan: MessageFns<RecoveryPlan> = {
   },
 };
 
+function createBaseSuccession(): Succession {
+  return { view: undefined, addresses: [], group: undefined };
+}
+
 export const Succession: MessageFns<Succession> = {
   encode(message: Succession, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.view !== undefined) {
@@ -601,11 +615,9 @@ export const Succession: MessageFns<Succession> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { view: undefined, addresses: [], group: undefined } as any;
+      const message = createBaseSuccession() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {

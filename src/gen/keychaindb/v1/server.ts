@@ -83,6 +83,10 @@ export interface DescribeResponse {
   readonly liveBytes: number;
 }
 
+function createBaseRelayRequest(): RelayRequest {
+  return { member: "", request: undefined };
+}
+
 export const RelayRequest: MessageFns<RelayRequest> = {
   encode(message: RelayRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.member !== "") {
@@ -103,11 +107,9 @@ export const RelayRequest: MessageFns<RelayRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { member: "", request: undefined } as any;
+      const message = createBaseRelayRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -138,6 +140,10 @@ export const RelayRequest: MessageFns<RelayRequest> = {
   },
 };
 
+function createBaseReclaimRequest(): ReclaimRequest {
+  return {};
+}
+
 export const ReclaimRequest: MessageFns<ReclaimRequest> = {
   encode(_: ReclaimRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -152,11 +158,9 @@ export const ReclaimRequest: MessageFns<ReclaimRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBaseReclaimRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -170,6 +174,10 @@ export const ReclaimRequest: MessageFns<ReclaimRequest> = {
     }
   },
 };
+
+function createBaseReclaimResponse(): ReclaimResponse {
+  return {};
+}
 
 export const ReclaimResponse: MessageFns<ReclaimResponse> = {
   encode(_: ReclaimResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -185,11 +193,9 @@ export const ReclaimResponse: MessageFns<ReclaimResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBaseReclaimResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -203,6 +209,10 @@ export const ReclaimResponse: MessageFns<ReclaimResponse> = {
     }
   },
 };
+
+function createBaseRecentChangesRequest(): RecentChangesRequest {
+  return {};
+}
 
 export const RecentChangesRequest: MessageFns<RecentChangesRequest> = {
   encode(_: RecentChangesRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -218,11 +228,9 @@ export const RecentChangesRequest: MessageFns<RecentChangesRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBaseRecentChangesRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -236,6 +244,10 @@ export const RecentChangesRequest: MessageFns<RecentChangesRequest> = {
     }
   },
 };
+
+function createBaseRecentChangesResponse(): RecentChangesResponse {
+  return { views: [], elections: [], lags: [] };
+}
 
 export const RecentChangesResponse: MessageFns<RecentChangesResponse> = {
   encode(message: RecentChangesResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -260,11 +272,9 @@ export const RecentChangesResponse: MessageFns<RecentChangesResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { views: [], elections: [], lags: [] } as any;
+      const message = createBaseRecentChangesResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -303,6 +313,10 @@ export const RecentChangesResponse: MessageFns<RecentChangesResponse> = {
   },
 };
 
+function createBasePastView(): PastView {
+  return { at: 0, view: undefined };
+}
+
 export const PastView: MessageFns<PastView> = {
   encode(message: PastView, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.at !== 0) {
@@ -323,11 +337,9 @@ export const PastView: MessageFns<PastView> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { at: 0, view: undefined } as any;
+      const message = createBasePastView() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 9) {
@@ -358,6 +370,10 @@ export const PastView: MessageFns<PastView> = {
   },
 };
 
+function createBasePastElection(): PastElection {
+  return { at: 0, term: 0, leader: "" };
+}
+
 export const PastElection: MessageFns<PastElection> = {
   encode(message: PastElection, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.at !== 0) {
@@ -381,11 +397,9 @@ export const PastElection: MessageFns<PastElection> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { at: 0, term: 0, leader: "" } as any;
+      const message = createBasePastElection() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 9) {
@@ -424,6 +438,10 @@ export const PastElection: MessageFns<PastElection> = {
   },
 };
 
+function createBasePastLag(): PastLag {
+  return { at: 0, entries: 0 };
+}
+
 export const PastLag: MessageFns<PastLag> = {
   encode(message: PastLag, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.at !== 0) {
@@ -444,11 +462,9 @@ export const PastLag: MessageFns<PastLag> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { at: 0, entries: 0 } as any;
+      const message = createBasePastLag() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 9) {
@@ -479,6 +495,10 @@ export const PastLag: MessageFns<PastLag> = {
   },
 };
 
+function createBaseDescribeRequest(): DescribeRequest {
+  return {};
+}
+
 export const DescribeRequest: MessageFns<DescribeRequest> = {
   encode(_: DescribeRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -493,11 +513,9 @@ export const DescribeRequest: MessageFns<DescribeRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBaseDescribeRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -511,6 +529,19 @@ export const DescribeRequest: MessageFns<DescribeRequest> = {
     }
   },
 };
+
+function createBaseDescribeResponse(): DescribeResponse {
+  return {
+    clientUrls: [],
+    revision: 0,
+    historyFrom: 0,
+    index: 0,
+    watermark: 0,
+    hasReadLease: false,
+    storeBytes: 0,
+    liveBytes: 0,
+  };
+}
 
 export const DescribeResponse: MessageFns<DescribeResponse> = {
   encode(message: DescribeResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -550,20 +581,9 @@ export const DescribeResponse: MessageFns<DescribeResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {
-        clientUrls: [],
-        revision: 0,
-        historyFrom: 0,
-        index: 0,
-        watermark: 0,
-        hasReadLease: false,
-        storeBytes: 0,
-        liveBytes: 0,
-      } as any;
+      const message = createBaseDescribeResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {

@@ -79,6 +79,10 @@ export interface StoredPart {
   readonly to: Uint8Array;
 }
 
+function createBaseSplitBlock(): SplitBlock {
+  return { previous: undefined, end: undefined, rest: noBytes, gaps: [] };
+}
+
 export const SplitBlock: MessageFns<SplitBlock> = {
   encode(message: SplitBlock, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.previous !== undefined) {
@@ -105,11 +109,9 @@ export const SplitBlock: MessageFns<SplitBlock> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { previous: undefined, end: undefined, rest: noBytes, gaps: [] } as any;
+      const message = createBaseSplitBlock() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -156,6 +158,10 @@ export const SplitBlock: MessageFns<SplitBlock> = {
   },
 };
 
+function createBaseBlockGap(): BlockGap {
+  return { at: 0, record: noBytes, start: 0, length: 0 };
+}
+
 export const BlockGap: MessageFns<BlockGap> = {
   encode(message: BlockGap, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.at !== 0) {
@@ -182,11 +188,9 @@ export const BlockGap: MessageFns<BlockGap> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { at: 0, record: noBytes, start: 0, length: 0 } as any;
+      const message = createBaseBlockGap() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -233,6 +237,10 @@ export const BlockGap: MessageFns<BlockGap> = {
   },
 };
 
+function createBaseSavedIndex(): SavedIndex {
+  return { entry: 0, versions: 0, logStart: 0, rangeDeletions: [], revision: 0 };
+}
+
 export const SavedIndex: MessageFns<SavedIndex> = {
   encode(message: SavedIndex, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.entry !== 0) {
@@ -262,11 +270,9 @@ export const SavedIndex: MessageFns<SavedIndex> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { entry: 0, versions: 0, logStart: 0, rangeDeletions: [], revision: 0 } as any;
+      const message = createBaseSavedIndex() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -321,6 +327,10 @@ export const SavedIndex: MessageFns<SavedIndex> = {
   },
 };
 
+function createBaseIndexChunk(): IndexChunk {
+  return { versions: [] };
+}
+
 export const IndexChunk: MessageFns<IndexChunk> = {
   encode(message: IndexChunk, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.versions) {
@@ -338,11 +348,9 @@ export const IndexChunk: MessageFns<IndexChunk> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { versions: [] } as any;
+      const message = createBaseIndexChunk() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -364,6 +372,19 @@ export const IndexChunk: MessageFns<IndexChunk> = {
     }
   },
 };
+
+function createBaseIndexedVersion(): IndexedVersion {
+  return {
+    key: noBytes,
+    revision: 0,
+    index: 0,
+    createRevision: 0,
+    version: 0,
+    lease: undefined,
+    recordBytes: 0,
+    valueBytes: 0,
+  };
+}
 
 export const IndexedVersion: MessageFns<IndexedVersion> = {
   encode(message: IndexedVersion, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -403,20 +424,9 @@ export const IndexedVersion: MessageFns<IndexedVersion> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {
-        key: noBytes,
-        revision: 0,
-        index: 0,
-        createRevision: 0,
-        version: 0,
-        lease: undefined,
-        recordBytes: 0,
-        valueBytes: 0,
-      } as any;
+      const message = createBaseIndexedVersion() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -495,6 +505,10 @@ export const IndexedVersion: MessageFns<IndexedVersion> = {
   },
 };
 
+function createBaseStoredFindings(): StoredFindings {
+  return { damage: "", damagedParts: [], disputes: [], checkedAt: 0, isCopy: false };
+}
+
 export const StoredFindings: MessageFns<StoredFindings> = {
   encode(message: StoredFindings, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.damage !== "") {
@@ -524,11 +538,9 @@ export const StoredFindings: MessageFns<StoredFindings> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { damage: "", damagedParts: [], disputes: [], checkedAt: 0, isCopy: false } as any;
+      const message = createBaseStoredFindings() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -583,6 +595,10 @@ export const StoredFindings: MessageFns<StoredFindings> = {
   },
 };
 
+function createBaseStoredPart(): StoredPart {
+  return { from: noBytes, to: noBytes };
+}
+
 export const StoredPart: MessageFns<StoredPart> = {
   encode(message: StoredPart, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.from.length !== 0) {
@@ -603,11 +619,9 @@ export const StoredPart: MessageFns<StoredPart> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { from: noBytes, to: noBytes } as any;
+      const message = createBaseStoredPart() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {

@@ -41,6 +41,10 @@ export interface StreamClosing {
   readonly error: OperationError | undefined;
 }
 
+function createBaseStreamOpening(): StreamOpening {
+  return { method: "", process: undefined };
+}
+
 export const StreamOpening: MessageFns<StreamOpening> = {
   encode(message: StreamOpening, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.method !== "") {
@@ -61,11 +65,9 @@ export const StreamOpening: MessageFns<StreamOpening> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { method: "", process: undefined } as any;
+      const message = createBaseStreamOpening() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -96,6 +98,10 @@ export const StreamOpening: MessageFns<StreamOpening> = {
   },
 };
 
+function createBaseStreamOpened(): StreamOpened {
+  return { process: undefined };
+}
+
 export const StreamOpened: MessageFns<StreamOpened> = {
   encode(message: StreamOpened, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.process !== undefined) {
@@ -113,11 +119,9 @@ export const StreamOpened: MessageFns<StreamOpened> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { process: undefined } as any;
+      const message = createBaseStreamOpened() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -139,6 +143,10 @@ export const StreamOpened: MessageFns<StreamOpened> = {
     }
   },
 };
+
+function createBaseProcessIntroduction(): ProcessIntroduction {
+  return { name: "", version: "", cluster: undefined, address: undefined };
+}
 
 export const ProcessIntroduction: MessageFns<ProcessIntroduction> = {
   encode(message: ProcessIntroduction, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -166,11 +174,9 @@ export const ProcessIntroduction: MessageFns<ProcessIntroduction> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { name: "", version: "", cluster: undefined, address: undefined } as any;
+      const message = createBaseProcessIntroduction() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -217,6 +223,10 @@ export const ProcessIntroduction: MessageFns<ProcessIntroduction> = {
   },
 };
 
+function createBaseStreamClosing(): StreamClosing {
+  return { reason: "", error: undefined };
+}
+
 export const StreamClosing: MessageFns<StreamClosing> = {
   encode(message: StreamClosing, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.reason !== "") {
@@ -237,11 +247,9 @@ export const StreamClosing: MessageFns<StreamClosing> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { reason: "", error: undefined } as any;
+      const message = createBaseStreamClosing() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {

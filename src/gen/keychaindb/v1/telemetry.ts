@@ -145,6 +145,10 @@ export interface PrefixLoad {
   readonly weights: LoadWeights | undefined;
 }
 
+function createBaseGetTraceRequest(): GetTraceRequest {
+  return { traceId: noBytes, entry: undefined, request: undefined, keep: false };
+}
+
 export const GetTraceRequest: MessageFns<GetTraceRequest> = {
   encode(message: GetTraceRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.traceId.length !== 0) {
@@ -171,11 +175,9 @@ export const GetTraceRequest: MessageFns<GetTraceRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { traceId: noBytes, entry: undefined, request: undefined, keep: false } as any;
+      const message = createBaseGetTraceRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -222,6 +224,10 @@ export const GetTraceRequest: MessageFns<GetTraceRequest> = {
   },
 };
 
+function createBaseGetTraceResponse(): GetTraceResponse {
+  return { spans: [], silent: [] };
+}
+
 export const GetTraceResponse: MessageFns<GetTraceResponse> = {
   encode(message: GetTraceResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.spans) {
@@ -242,11 +248,9 @@ export const GetTraceResponse: MessageFns<GetTraceResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { spans: [], silent: [] } as any;
+      const message = createBaseGetTraceResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -276,6 +280,24 @@ export const GetTraceResponse: MessageFns<GetTraceResponse> = {
     }
   },
 };
+
+function createBaseSpan(): Span {
+  return {
+    traceId: "",
+    spanId: "",
+    parentId: "",
+    name: "",
+    kind: 0,
+    service: "",
+    instance: "",
+    startUs: 0,
+    endUs: 0,
+    attributes: undefined,
+    links: [],
+    error: "",
+    server: undefined,
+  };
+}
 
 export const Span: MessageFns<Span> = {
   encode(message: Span, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -330,25 +352,9 @@ export const Span: MessageFns<Span> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {
-        traceId: "",
-        spanId: "",
-        parentId: "",
-        name: "",
-        kind: 0,
-        service: "",
-        instance: "",
-        startUs: 0,
-        endUs: 0,
-        attributes: undefined,
-        links: [],
-        error: "",
-        server: undefined,
-      } as any;
+      const message = createBaseSpan() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -467,6 +473,10 @@ export const Span: MessageFns<Span> = {
   },
 };
 
+function createBaseSpanLink(): SpanLink {
+  return { traceId: "", spanId: "" };
+}
+
 export const SpanLink: MessageFns<SpanLink> = {
   encode(message: SpanLink, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.traceId !== "") {
@@ -487,11 +497,9 @@ export const SpanLink: MessageFns<SpanLink> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { traceId: "", spanId: "" } as any;
+      const message = createBaseSpanLink() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -522,6 +530,10 @@ export const SpanLink: MessageFns<SpanLink> = {
   },
 };
 
+function createBaseSetLogLevelRequest(): SetLogLevelRequest {
+  return { level: "", process: "" };
+}
+
 export const SetLogLevelRequest: MessageFns<SetLogLevelRequest> = {
   encode(message: SetLogLevelRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.level !== "") {
@@ -542,11 +554,9 @@ export const SetLogLevelRequest: MessageFns<SetLogLevelRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { level: "", process: "" } as any;
+      const message = createBaseSetLogLevelRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -577,6 +587,10 @@ export const SetLogLevelRequest: MessageFns<SetLogLevelRequest> = {
   },
 };
 
+function createBaseSetLogLevelResponse(): SetLogLevelResponse {
+  return { process: "", before: "" };
+}
+
 export const SetLogLevelResponse: MessageFns<SetLogLevelResponse> = {
   encode(message: SetLogLevelResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.process !== "") {
@@ -597,11 +611,9 @@ export const SetLogLevelResponse: MessageFns<SetLogLevelResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { process: "", before: "" } as any;
+      const message = createBaseSetLogLevelResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -632,6 +644,10 @@ export const SetLogLevelResponse: MessageFns<SetLogLevelResponse> = {
   },
 };
 
+function createBaseGetLoadRequest(): GetLoadRequest {
+  return {};
+}
+
 export const GetLoadRequest: MessageFns<GetLoadRequest> = {
   encode(_: GetLoadRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     return writer;
@@ -646,11 +662,9 @@ export const GetLoadRequest: MessageFns<GetLoadRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = {} as any;
+      const message = createBaseGetLoadRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -664,6 +678,10 @@ export const GetLoadRequest: MessageFns<GetLoadRequest> = {
     }
   },
 };
+
+function createBaseGetLoadResponse(): GetLoadResponse {
+  return { processes: [], silent: [] };
+}
 
 export const GetLoadResponse: MessageFns<GetLoadResponse> = {
   encode(message: GetLoadResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -685,11 +703,9 @@ export const GetLoadResponse: MessageFns<GetLoadResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { processes: [], silent: [] } as any;
+      const message = createBaseGetLoadResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -720,6 +736,10 @@ export const GetLoadResponse: MessageFns<GetLoadResponse> = {
   },
 };
 
+function createBaseSilentProcess(): SilentProcess {
+  return { process: "", why: "" };
+}
+
 export const SilentProcess: MessageFns<SilentProcess> = {
   encode(message: SilentProcess, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.process !== "") {
@@ -740,11 +760,9 @@ export const SilentProcess: MessageFns<SilentProcess> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { process: "", why: "" } as any;
+      const message = createBaseSilentProcess() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -775,6 +793,10 @@ export const SilentProcess: MessageFns<SilentProcess> = {
   },
 };
 
+function createBaseProcessLoad(): ProcessLoad {
+  return { process: "", total: undefined, clients: [], prefixes: [] };
+}
+
 export const ProcessLoad: MessageFns<ProcessLoad> = {
   encode(message: ProcessLoad, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.process !== "") {
@@ -801,11 +823,9 @@ export const ProcessLoad: MessageFns<ProcessLoad> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { process: "", total: undefined, clients: [], prefixes: [] } as any;
+      const message = createBaseProcessLoad() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -852,6 +872,10 @@ export const ProcessLoad: MessageFns<ProcessLoad> = {
   },
 };
 
+function createBaseLoadWeights(): LoadWeights {
+  return { requests: 0, bytes: 0, milliseconds: 0 };
+}
+
 export const LoadWeights: MessageFns<LoadWeights> = {
   encode(message: LoadWeights, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.requests !== 0) {
@@ -875,11 +899,9 @@ export const LoadWeights: MessageFns<LoadWeights> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { requests: 0, bytes: 0, milliseconds: 0 } as any;
+      const message = createBaseLoadWeights() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
@@ -918,6 +940,10 @@ export const LoadWeights: MessageFns<LoadWeights> = {
   },
 };
 
+function createBaseClientLoad(): ClientLoad {
+  return { address: "", user: "", certificate: "", weights: undefined };
+}
+
 export const ClientLoad: MessageFns<ClientLoad> = {
   encode(message: ClientLoad, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.address !== "") {
@@ -944,11 +970,9 @@ export const ClientLoad: MessageFns<ClientLoad> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { address: "", user: "", certificate: "", weights: undefined } as any;
+      const message = createBaseClientLoad() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -995,6 +1019,10 @@ export const ClientLoad: MessageFns<ClientLoad> = {
   },
 };
 
+function createBasePrefixLoad(): PrefixLoad {
+  return { prefix: "", weights: undefined };
+}
+
 export const PrefixLoad: MessageFns<PrefixLoad> = {
   encode(message: PrefixLoad, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.prefix !== "") {
@@ -1015,11 +1043,9 @@ export const PrefixLoad: MessageFns<PrefixLoad> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { prefix: "", weights: undefined } as any;
+      const message = createBasePrefixLoad() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {

@@ -68,6 +68,10 @@ export interface ErrorResponse {
   readonly errorMessage: string;
 }
 
+function createBaseServerReflectionRequest(): ServerReflectionRequest {
+  return { host: "", messageRequest: undefined };
+}
+
 export const ServerReflectionRequest: MessageFns<ServerReflectionRequest> = {
   encode(message: ServerReflectionRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.host !== "") {
@@ -102,11 +106,9 @@ export const ServerReflectionRequest: MessageFns<ServerReflectionRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { host: "", messageRequest: undefined } as any;
+      const message = createBaseServerReflectionRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -172,6 +174,10 @@ export const ServerReflectionRequest: MessageFns<ServerReflectionRequest> = {
   },
 };
 
+function createBaseExtensionRequest(): ExtensionRequest {
+  return { containingType: "", extensionNumber: 0 };
+}
+
 export const ExtensionRequest: MessageFns<ExtensionRequest> = {
   encode(message: ExtensionRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.containingType !== "") {
@@ -192,11 +198,9 @@ export const ExtensionRequest: MessageFns<ExtensionRequest> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { containingType: "", extensionNumber: 0 } as any;
+      const message = createBaseExtensionRequest() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -226,6 +230,10 @@ export const ExtensionRequest: MessageFns<ExtensionRequest> = {
     }
   },
 };
+
+function createBaseServerReflectionResponse(): ServerReflectionResponse {
+  return { validHost: "", originalRequest: undefined, messageResponse: undefined };
+}
 
 export const ServerReflectionResponse: MessageFns<ServerReflectionResponse> = {
   encode(message: ServerReflectionResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -261,11 +269,9 @@ export const ServerReflectionResponse: MessageFns<ServerReflectionResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { validHost: "", originalRequest: undefined, messageResponse: undefined } as any;
+      const message = createBaseServerReflectionResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -337,6 +343,10 @@ export const ServerReflectionResponse: MessageFns<ServerReflectionResponse> = {
   },
 };
 
+function createBaseFileDescriptorResponse(): FileDescriptorResponse {
+  return { fileDescriptorProto: [] };
+}
+
 export const FileDescriptorResponse: MessageFns<FileDescriptorResponse> = {
   encode(message: FileDescriptorResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.fileDescriptorProto) {
@@ -354,11 +364,9 @@ export const FileDescriptorResponse: MessageFns<FileDescriptorResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { fileDescriptorProto: [] } as any;
+      const message = createBaseFileDescriptorResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -380,6 +388,10 @@ export const FileDescriptorResponse: MessageFns<FileDescriptorResponse> = {
     }
   },
 };
+
+function createBaseExtensionNumberResponse(): ExtensionNumberResponse {
+  return { baseTypeName: "", extensionNumber: [] };
+}
 
 export const ExtensionNumberResponse: MessageFns<ExtensionNumberResponse> = {
   encode(message: ExtensionNumberResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
@@ -405,11 +417,9 @@ export const ExtensionNumberResponse: MessageFns<ExtensionNumberResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { baseTypeName: "", extensionNumber: [] } as any;
+      const message = createBaseExtensionNumberResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -450,6 +460,10 @@ export const ExtensionNumberResponse: MessageFns<ExtensionNumberResponse> = {
   },
 };
 
+function createBaseListServiceResponse(): ListServiceResponse {
+  return { service: [] };
+}
+
 export const ListServiceResponse: MessageFns<ListServiceResponse> = {
   encode(message: ListServiceResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.service) {
@@ -467,11 +481,9 @@ export const ListServiceResponse: MessageFns<ListServiceResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { service: [] } as any;
+      const message = createBaseListServiceResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -494,6 +506,10 @@ export const ListServiceResponse: MessageFns<ListServiceResponse> = {
   },
 };
 
+function createBaseServiceResponse(): ServiceResponse {
+  return { name: "" };
+}
+
 export const ServiceResponse: MessageFns<ServiceResponse> = {
   encode(message: ServiceResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
@@ -511,11 +527,9 @@ export const ServiceResponse: MessageFns<ServiceResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { name: "" } as any;
+      const message = createBaseServiceResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 10) {
@@ -538,6 +552,10 @@ export const ServiceResponse: MessageFns<ServiceResponse> = {
   },
 };
 
+function createBaseErrorResponse(): ErrorResponse {
+  return { errorCode: 0, errorMessage: "" };
+}
+
 export const ErrorResponse: MessageFns<ErrorResponse> = {
   encode(message: ErrorResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.errorCode !== 0) {
@@ -558,11 +576,9 @@ export const ErrorResponse: MessageFns<ErrorResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = { errorCode: 0, errorMessage: "" } as any;
+      const message = createBaseErrorResponse() as any;
       while (reader.pos < end) {
-        let tag = reader.buf[reader.pos] as number;
-        if (tag < 0x80) reader.pos += 1;
-        else tag = reader.uint32();
+        const tag = reader.uint32();
         switch (tag >>> 3) {
           case 1: {
             if (tag !== 8) {
