@@ -72,3 +72,18 @@ export function memoryLimitBytes(): number {
 
 /** The share of its limit from which on the heap counts as full. Near the limit V8 does little but collect, and then aborts. */
 export const heapFullShare = 0.75;
+
+/** The soft limit of open files; infinite on a system without /proc. */
+export function descriptorsMax(): number {
+  try {
+    const found = /^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1];
+    return found === undefined ? Number.POSITIVE_INFINITY : Number(found);
+  } catch {
+    return Number.POSITIVE_INFINITY;
+  }
+}
+
+/** Descriptors that clients can't take. Half of them are for other processes of the cluster, and half for files. */
+export function descriptorReserve(descriptors: number): number {
+  return Math.min(4_096, descriptors / 2);
+}

@@ -4,6 +4,7 @@ import { basename, join } from 'node:path';
 import type { RocksDatabase, RocksOptions } from 'rocksdb';
 import { asBuffer, fromHex, noBytes, toHex } from '../base/bytes.js';
 import { memoryBounds } from '../base/memory-bounds.js';
+import { descriptorReserve, descriptorsMax } from '../base/process-usage.js';
 import { storeBytes } from './disk-space.js';
 import { everything, type Put, put } from './engine.js';
 import { metaPrefix } from './keys.js';
@@ -23,6 +24,8 @@ export const writeBufferBytes = memoryBounds.writeBuffers.all / 2;
  * has merged, and only an open table can still be read. The binding takes -1, all, as an unsigned number.
  */
 const allFiles = 0xff_ff_ff_ff;
+/** A read opens any further table, and loads its index. */
+const openTablesMax = Math.max(1_000, Math.floor(0.45 * descriptorReserve(descriptorsMax())));
 /** Every table of a store up to this size is checked before it is opened. That takes about 0.1 s. */
 const smallStoreBytes = 64 << 20;
 /** The records that are overwritten in place. Nothing but the engine's checksums shows that a newer value of one is lost. */
@@ -65,7 +68,7 @@ export async function openDatabase(dir: string, readOnly: boolean): Promise<Open
       await refuseIfInUse(location);
       throw error;
     });
-    await openWith(db, { ...tuning, readOnly, createIfMissing: true });
+    await openWith(db, { ...tuning, readOnly, createIfMissing: true, maxOpenFiles: openTablesMax });
     if (kept !== undefined) await finishEmptying(dir, db, kept);
     return { db, damage };
   } catch (error) {

@@ -1,11 +1,8 @@
-import { readFileSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import type { Clock } from '../../base/clock.js';
+import { descriptorReserve } from '../../base/process-usage.js';
 import { RareNotice } from '../../base/rare-notice.js';
 import { whenClosed } from '../../net/socket/sockets.js';
-
-/** Descriptors that clients can't take, at most; of a low limit they get half. RocksDB keeps up to 1,000 tables open. */
-const reserveMax = 4_096;
 
 /**
  * Counts the accepted connections of a process, and refuses further ones before its file descriptors run out: a store that can't
@@ -22,7 +19,7 @@ export class ConnectionLimit {
 
   /** @param descriptors the limit of open files */
   constructor(descriptors: number, clock: Pick<Clock, 'monotonic'>, warn: (text: string) => void) {
-    const reserve = Math.min(reserveMax, descriptors / 2);
+    const reserve = descriptorReserve(descriptors);
     this.clientsMax = Math.floor(descriptors - reserve);
     this.#processesMax = Math.floor(descriptors - reserve / 2);
     this.#descriptors = descriptors;
@@ -46,15 +43,5 @@ export class ConnectionLimit {
       this.#open -= 1;
     });
     return true;
-  }
-}
-
-/** The soft limit of open files; infinite on a system without /proc. */
-export function descriptorsMax(): number {
-  try {
-    const found = /^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1];
-    return found === undefined ? Number.POSITIVE_INFINITY : Number(found);
-  } catch {
-    return Number.POSITIVE_INFINITY;
   }
 }
