@@ -30,6 +30,7 @@ import {
 import { openLog } from '../log/open-log.js';
 import { RocksEngine } from '../log/rocks-engine.js';
 import type { Part } from './snapshot-format.js';
+import { VersionLoader } from './version-loader.js';
 
 /**
  * The entry that stands for everything in the snapshot: the log of the new chain goes on after it. The generation is lower than
@@ -70,6 +71,7 @@ export type Leased = Map<
 
 interface Store {
   readonly log: EventLog;
+  readonly versions: VersionLoader;
   readonly storeId: Uint8Array;
 }
 
@@ -92,14 +94,17 @@ export async function restoreNode(
     for await (const { $case, value } of parts) {
       // The beginning of the file was read: it is a snapshot.
       store ??= await openStore(options);
-      const { log, storeId } = store;
+      const { log, versions, storeId } = store;
       if ($case === 'keys') {
-        await storeKeys(log, value, leased);
+        await versions.add(recordsOf(value, leased));
         keys += value.put.length;
         progress?.(keys);
-      } else if ($case === 'deletedRange') await deleteRange(log, value, leased);
-      else if ($case === 'others') others = value;
+      } else if ($case === 'deletedRange') {
+        await versions.endRun();
+        await deleteRange(log, value, leased);
+      } else if ($case === 'others') others = value;
       else if ($case === 'end') {
+        await versions.endRun();
         log.record(options.metaRecords?.() ?? [], { sync: false });
         const users = restoredUsers(others, value, options);
         const revision = isStandby(users) ? value.revision : revisionAfter(value);
@@ -127,15 +132,11 @@ async function openStore({
   await folder.raiseFormat(formatOfRecords(recordLevelKnown));
   await folder.switchToVersions();
   const { log } = await openLog({ engine: folder.engine, fatal });
-  return { log, storeId: folder.storeId };
+  return { log, versions: new VersionLoader(log), storeId: folder.storeId };
 }
 
 /** Later parts replace earlier ones. */
-async function storeKeys(
-  log: EventLog,
-  { put, deleted }: SavedKeys,
-  leased: Leased,
-): Promise<void> {
+function recordsOf({ put, deleted }: SavedKeys, leased: Leased): readonly WriteOp[] {
   const ops: WriteOp[] = [];
   for (const { key, value, revision, createRevision, version, lease } of put) {
     const object = { value, createRevision, modRevision: revision, version, lease };
@@ -147,8 +148,7 @@ async function storeKeys(
     ops.push({ type: 'del', key: versionKey(restoredEntry.index, key, false) });
     leased.delete(toMapKey(key));
   }
-  log.record(ops, { sync: false });
-  await log.settled();
+  return ops;
 }
 
 async function deleteRange(log: EventLog, range: DeletedRange, leased: Leased): Promise<void> {

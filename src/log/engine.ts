@@ -57,6 +57,11 @@ export interface StorageEngine {
   get(key: Uint8Array): Promise<Uint8Array | undefined>;
   /** Atomic. With `sync` it resolves when the batch is on the disk. Calls take effect in call order. */
   write(ops: readonly WriteOp[], options: { readonly sync: boolean }): Promise<void>;
+  /**
+   * As an unsynced `write`, for a long run of rising keys. They get tables of their own, which the engine need not merge. The next
+   * `write` waits until the run has left the write-ahead log. Calls that do not wait for each other may change places then.
+   */
+  load?(ops: readonly WriteOp[]): Promise<void>;
   scan(range: ScanRange): AsyncIterable<StoredRecord>;
   /** As `scan`, page by page: waiting for each record costs more than reading the record. */
   pages(range: ScanRange): AsyncIterable<Page>;

@@ -99,6 +99,8 @@ export interface LogEnds {
 /** One atomic write in the making. */
 class Batch {
   ops: WriteOp[] = [];
+  /** Written before the rest, and not atomically with it. */
+  readonly loaded: WriteOp[] = [];
   blocks: LogBlock[] = [];
   /** Blocks on the disk after this entry are deleted; expanded to single deletes when the batch is written. */
   cutAfter: EntryId | undefined;
@@ -193,7 +195,7 @@ export class EventLog {
       this.#last = block.end;
       this.#recent.add(block, this.#synced.index);
     }
-    addRecords(batch, ops);
+    addRecords(batch.ops, ops);
   }
 
   /** Removes every block and version after `after`, which must be a block's end, in order with the appends. */
@@ -248,7 +250,16 @@ export class EventLog {
     ops: readonly WriteOp[],
     options: { readonly sync: boolean; readonly waits?: boolean },
   ): void {
-    addRecords(this.#batch(options.sync, options.waits !== true), ops);
+    addRecords(this.#batch(options.sync, options.waits !== true).ops, ops);
+  }
+
+  /**
+   * As an unsynced `record`, for the versions of a store that does not count yet (`StorageEngine.load`). They may overtake records
+   * that are not settled. They need no receipt: only the write-ahead log loses batches, and they leave it before the next receipt.
+   */
+  load(ops: readonly WriteOp[]): void {
+    const batch = this.#batch(false);
+    addRecords(this.#engine.load === undefined ? batch.ops : batch.loaded, ops);
   }
 
   /** Resolves when everything handed over before the call has been written, and synced if a sync was asked for. */
@@ -415,12 +426,18 @@ export class EventLog {
     this.#inFlight = batch;
     const end = this.#last;
     const written =
-      batch.cutAfter === undefined && batch.dropThrough === undefined
+      batch.cutAfter === undefined && batch.dropThrough === undefined && batch.loaded.length === 0
         ? this.#write(batch, batch.ops)
-        : this.#deletions(batch).then((dels) => this.#write(batch, dels.concat(batch.ops)));
+        : this.#writeInSteps(batch);
     // After a failure nothing is ever acknowledged: the batch stays in flight.
     written.then(() => this.#finish(batch, end), this.#fatal);
   };
+
+  async #writeInSteps(batch: Batch): Promise<void> {
+    if (batch.loaded.length > 0) await this.#engine.load?.(batch.loaded);
+    const ops = (await this.#deletions(batch)).concat(batch.ops);
+    if (ops.length > 0 || batch.sync) await this.#write(batch, ops);
+  }
 
   /**
    * A lost batch without blocks would leave no gap in the log, but its marker leaves a gap. A marker also names a cut, so that a log
@@ -528,6 +545,6 @@ export class EventLog {
   }
 }
 
-function addRecords(batch: Batch, ops: readonly WriteOp[]): void {
-  for (const op of ops) batch.ops.push(op.type === 'put' ? putSealed(op.key, op.value) : op);
+function addRecords(to: WriteOp[], ops: readonly WriteOp[]): void {
+  for (const op of ops) to.push(op.type === 'put' ? putSealed(op.key, op.value) : op);
 }

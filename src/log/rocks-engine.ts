@@ -15,6 +15,7 @@ import {
   type StoredRecord,
   type WriteOp,
 } from './engine.js';
+import { afterKey } from './keys.js';
 import { LevelDatabase } from './level-database.js';
 import {
   markDamaged,
@@ -63,6 +64,8 @@ export class RocksEngine implements StorageEngine {
    * batch only at a full garbage collection. Undefined while the batch is being written, and for LevelDB.
    */
   #freeBatch: RocksBatch | undefined;
+  /** The last key of `load`, until the next `write`. */
+  #loaded: Uint8Array | undefined;
   readonly #dir: string;
   readonly #highWaterFile: string;
   #open = 0;
@@ -158,6 +161,7 @@ export class RocksEngine implements StorageEngine {
     this.#db = (await openDatabase(this.#dir, false)).db;
     this.#freeBatch = this.#db._chainedBatch?.();
     [this.#damage, this.#diagnosis, this.#failure] = [undefined, undefined, undefined];
+    this.#loaded = undefined;
     this.#closed = false;
   }
 
@@ -182,7 +186,46 @@ export class RocksEngine implements StorageEngine {
     });
   }
 
+  /** A table with keys of the run and later keys would overlap all further tables of the run. So the run begins with a flush. */
+  async load(ops: readonly WriteOp[]): Promise<void> {
+    const last = ops.at(-1)?.key;
+    if (last === undefined) return;
+    const write = (): Promise<void> => {
+      this.#loaded = last;
+      return this.#write(ops, { sync: false });
+    };
+    await (this.#loaded
+      ? write()
+      : this.#afterFlush({ ...everything, gte: afterKey(last) }, write));
+  }
+
   write(ops: readonly WriteOp[], options: { readonly sync: boolean }): Promise<void> {
+    const loaded = this.#loaded;
+    if (loaded === undefined) return this.#write(ops, options);
+    return this.#afterFlush({ gte: loaded, lt: afterKey(loaded) }, () => {
+      if (this.#loaded === loaded) this.#loaded = undefined;
+      return this.#write(ops, options);
+    });
+  }
+
+  /** The binding has no flush, but a compaction begins with one if the write buffer has a key of its range. */
+  #afterFlush(range: ScanRange, write: () => Promise<void>): Promise<void> {
+    return new Promise((resolve, reject) => {
+      if (this.#failure !== undefined) throw this.#failure;
+      this.#open += 1;
+      this.#writes.add(reject);
+      void this.reclaim(range)
+        .then(() => this.#diagnoseIfFailed())
+        .then(write)
+        .then(resolve, reject)
+        .finally(() => {
+          this.#writes.delete(reject);
+          this.#release();
+        });
+    });
+  }
+
+  #write(ops: readonly WriteOp[], options: { readonly sync: boolean }): Promise<void> {
     return new Promise((resolve, reject) => {
       if (this.#failure !== undefined) throw this.#failure;
       const bytes = bytesOf(ops);
@@ -347,7 +390,12 @@ export class RocksEngine implements StorageEngine {
     const isSame = write !== undefined && write === this.#oldest.write;
     this.#oldest = { write, checks: isSame ? this.#oldest.checks + 1 : 0 };
     if (this.#oldest.checks >= hungChecks) this.#fail(this.#hungError());
-    else if (this.property('rocksdb.background-errors') > 0) this.#diagnosis ??= this.#diagnose();
+    else void this.#diagnoseIfFailed();
+  }
+
+  #diagnoseIfFailed(): Promise<void> | undefined {
+    if (this.property('rocksdb.background-errors') > 0) this.#diagnosis ??= this.#diagnose();
+    return this.#diagnosis;
   }
 
   #hungError(): KeychainError {

@@ -2,7 +2,7 @@ import t from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
 import { Pace } from '../../src/base/pace.js';
 import { chunkOf, recordBase } from '../../src/chain/store/base.js';
-import { Installer } from '../../src/chain/store/install.js';
+import { bulkChunksMin, bulkProgressMs, Installer } from '../../src/chain/store/install.js';
 import { readProgress } from '../../src/chain/store/kept-part.js';
 import { pagesOfState, StoredState } from '../../src/chain/store/stored-state.js';
 import { encodeVersion, objectIn, putObject } from '../../src/chain/store/version-record.js';
@@ -20,6 +20,7 @@ import { BlocksDropped } from '../../src/log/event-log.js';
 import { rangeDeletionKey, versionKey } from '../../src/log/keys.js';
 import { openLog } from '../../src/log/open-log.js';
 import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
+import { turns } from '../log/held-engine.js';
 
 const clock = { monotonic: () => 0, wall: () => 0, after: () => () => {}, soon: queueMicrotask };
 const at = { generation: 1, index: 8 };
@@ -82,7 +83,12 @@ async function snapshotOf(
 }
 
 /** Without the last chunk, the transfer breaks off. With a store, it resumes. */
-async function installed(base: SnapshotBase, chunks: readonly SnapshotChunk[], partial?: Store) {
+async function installed(
+  base: SnapshotBase,
+  chunks: readonly SnapshotChunk[],
+  partial?: Store,
+  now = () => 0,
+) {
   const store = partial ?? (await emptyStore());
   const kept = await readProgress(store.log);
   const isWhole = chunks.at(-1)?.last === true;
@@ -91,7 +97,7 @@ async function installed(base: SnapshotBase, chunks: readonly SnapshotChunk[], p
     const installer = new Installer({
       ...store,
       forget: () => {},
-      now: () => 0,
+      now,
       give: () => --inputs === 0 && resolve(),
       failed: (why) => reject(new Error(why)),
     });
@@ -214,4 +220,27 @@ t.test('a kept record that is lost or differs ends the transfer', async (t) => {
     const { base, chunks } = await restFor(store, 8);
     await t.rejects(installed(base, chunks, store), /record a\/5\/b is missing or differs/);
   }
+});
+
+t.test('a large transfer stores its progress at intervals, and resumes from there', async (t) => {
+  const { base, chunks } = await snapshotOf(await sender(6), 2);
+  const store = await emptyStore();
+  const now = () => (store.versions.index.live.keys < 3 ? 0 : bulkProgressMs);
+  await installed({ ...base, chunks: bulkChunksMin }, chunks.slice(0, -1), store, now);
+  t.equal(store.versions.index.live.keys, 5);
+  t.same(Buffer.from((await readProgress(store.log))?.through ?? []), written('d', 4).key);
+  const rest = await restFor(store, 9);
+  await installed(rest.base, rest.chunks, store);
+  await store.versions.open(9);
+  t.same(await valuesOf(store), ['a6', 'b5', 'z9']);
+});
+
+t.test('a sweep deletes no record that a read is loading', async (t) => {
+  const { log, versions } = await sender();
+  const { getVersions } = log;
+  log.getVersions = (...args) => turns().then(() => getVersions.apply(log, args));
+  const loading = versions.object('b', versions.index.find('b', 2));
+  for await (const _ of versions.sweep(8));
+  t.equal(Buffer.from((await loading).value).toString(), 'b2');
+  t.equal(await log.get(written('b', 2).key), undefined);
 });

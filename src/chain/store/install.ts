@@ -46,6 +46,11 @@ import type { VersionStore } from './version-store.js';
 /** The records of a state besides its versions: the saved index, the base, and those of the ledger. */
 const otherRanges = [rangeOfPrefix(indexPrefix, baseKey), rangeOfPrefix(usersKey, sessionPrefix)];
 
+/** From this many chunks on, an empty store loads the versions in bulk. */
+export const bulkChunksMin = 128;
+/** Milliseconds between two records of the progress in bulk. Each costs two flushes. */
+export const bulkProgressMs = 5_000;
+
 interface Install {
   readonly dial: number;
   readonly base: SnapshotBase;
@@ -55,6 +60,9 @@ interface Install {
   /** Until the last reference has come. */
   kept: KeptPart | undefined;
   transferred: TransferProgress | undefined;
+  isBulk: boolean;
+  /** In bulk, the progress is not stored before this time. */
+  progressAt: number;
 }
 
 interface InstallerParts {
@@ -87,7 +95,9 @@ export class Installer {
   begin(dial: number, base: SnapshotBase, transferred?: TransferProgress): void {
     const { log, versions, forget } = this.#parts;
     const kept = transferred && new KeptPart(log, transferred, () => this.#isNow(dial));
-    this.#present = { dial, base, tally: new BaseTally(), records: [], kept, transferred };
+    const isFirst = kept === undefined && this.#present === undefined;
+    const bulk = { isBulk: isFirst && base.chunks >= bulkChunksMin, progressAt: -Infinity };
+    this.#present = { dial, base, tally: new BaseTally(), records: [], kept, transferred, ...bulk };
     // Set the mark and clear the log in one batch, so that a crash cannot leave one without the other.
     const mark = put(incompleteKey, EntryId.encode(entryOf(base)).finish());
     const old = [watermarkKey, epochRangesKey, baseKey, savedIndexKey];
@@ -98,7 +108,10 @@ export class Installer {
     const gte = transferred === undefined ? versionPrefix : afterKey(transferred.through);
     const stateRanges = [{ gte, lt: endOfPrefix(versionPrefix) }, ...otherRanges];
     for (const range of stateRanges) {
-      this.#then(dial, () => deleteRecords(log, range, () => this.#isNow(dial)));
+      this.#then(dial, async (install) => {
+        // The engine would merge each new table with the old ones, one at a time.
+        if ((await deleteRecords(log, range, () => this.#isNow(dial))) > 0) install.isBulk = false;
+      });
     }
   }
 
@@ -120,6 +133,8 @@ export class Installer {
         await kept.finish(versions.index.bytes);
         if (!this.#isNow(dial)) return;
       }
+      // Only version records come in the order of the disk.
+      install.isBulk &&= added.every(isVersion);
       const ops = added.map((record) => this.#take(install, record));
       const last = added.findLast(isVersion);
       if (last !== undefined) {
@@ -127,7 +142,7 @@ export class Installer {
         install.transferred = { index: entryOf(base).index, through: unpooled(last.key), bytes };
       }
       const { transferred } = install;
-      log.record([...ops, recordProgress(transferred)], { sync: false });
+      this.#write(install, ops);
       void log
         .settled()
         .then(
@@ -136,6 +151,15 @@ export class Installer {
             give({ type: 'ChunksStored', dial, chunks, transferred, now: now() }),
         );
     });
+  }
+
+  #write(install: Install, ops: readonly Put[]): void {
+    const { log, now } = this.#parts;
+    const { isBulk } = install;
+    if (isBulk) log.load(ops);
+    if (isBulk && now() < install.progressAt) return;
+    install.progressAt = now() + bulkProgressMs;
+    log.record([...(isBulk ? [] : ops), recordProgress(install.transferred)], { sync: false });
   }
 
   #take({ tally, records }: Install, record: SnapshotRecord): Put {
