@@ -29,6 +29,8 @@ export interface VersionRecord {
 const splitMark = Uint8Array.of(0);
 /** Bytes of a gap besides the key of its record, about. A shorter value stays in the block, too. */
 const gapBytes = 16;
+/** Reading a version record costs about as much as so many bytes of its value, and one turn decodes all that was read. */
+const recordCostBytes = 1_024;
 
 export function encodeStoredBlock(block: LogBlock, versions: readonly VersionRecord[]): Uint8Array {
   const { bytes } = block;
@@ -84,7 +86,7 @@ export async function readStoredBlocks(
   for await (const [key, sealed] of engine.scan(range)) {
     const { rest, gaps } = piecesOf(unseal(key, sealed));
     stored.push({ rest, gaps, index: numberOf(key) });
-    bytes += gaps.reduce((sum, { length }) => sum + length, rest.length);
+    bytes += gaps.reduce((sum, { length }) => sum + length + recordCostBytes, rest.length);
     if (bytes >= bytesMax) break;
   }
   const records = await recordsOf(

@@ -86,7 +86,8 @@ export class VersionStore {
   #rangeDeletions: Uint8Array[] = [];
   #saved: SavedIndex | undefined;
   #pastDamage: { readonly damage: string; readonly before: number } | undefined;
-  readonly #loads = new Set<Promise<unknown>>();
+  /** Those that began since the last step of a sweep. A set of their promises would keep the values until a full collection. */
+  #loads: { running: number; ended?: () => void } = { running: 0 };
 
   constructor(log: EventLog, options: VersionStoreOptions) {
     this.#log = log;
@@ -248,7 +249,8 @@ export class VersionStore {
   }
 
   async object(name: string, row: Row, purpose: Purpose = 'key'): Promise<KeyValue> {
-    return (await this.objects([[name, row]], purpose))[0] as KeyValue;
+    const cached = purpose === 'comparison' ? undefined : this.cachedObject(row);
+    return cached ?? ((await this.load([[name, row]], purpose, decodeVersion))[0] as KeyValue);
   }
 
   async objects(located: readonly Located[], purpose: Purpose): Promise<readonly KeyValue[]> {
@@ -269,9 +271,7 @@ export class VersionStore {
     const entries = located.map(([, row]) => rows.entry.of(row));
     const keys = located.map(([name, row]) => versionKey(rows.entry.of(row), keyOf(name), false));
     if (purpose !== 'comparison') this.misses += located.length;
-    const load = this.#read(keys, purpose === 'list');
-    this.#loads.add(load);
-    const records = await load.finally(() => this.#loads.delete(load));
+    const records = await this.#read(keys, purpose === 'list');
     if (rows !== this.index.rows) throw replaced();
     const isCached = purpose === 'key' || (purpose === 'list' && this.#cache.mayHoldAll);
     return located.map(([name, row], at) => {
@@ -284,11 +284,25 @@ export class VersionStore {
   }
 
   async #read(keys: readonly Uint8Array[], mayScan: boolean): Promise<(Uint8Array | undefined)[]> {
-    const records = await this.#log.getVersions(keys, mayScan);
-    if (!records.includes(undefined)) return records;
-    // A follower may hear of a commit before its own disk has the entry.
-    await this.#log.settled();
-    return this.#log.getVersions(keys, mayScan);
+    const loads = this.#loads;
+    loads.running += 1;
+    try {
+      const records = await this.#log.getVersions(keys, mayScan);
+      if (!records.includes(undefined)) return records;
+      // A follower may hear of a commit before its own disk has the entry.
+      await this.#log.settled();
+      return await this.#log.getVersions(keys, mayScan);
+    } finally {
+      loads.running -= 1;
+      if (loads.running === 0) loads.ended?.();
+    }
+  }
+
+  /** Resolves when the loads that are running now have ended. Sweeps never overlap, so only one caller waits. */
+  async #afterLoads(): Promise<void> {
+    const loads = this.#loads;
+    this.#loads = { running: 0 };
+    if (loads.running > 0) await new Promise<void>((resolve) => (loads.ended = resolve));
   }
 
   /**
@@ -300,7 +314,7 @@ export class VersionStore {
     const { index } = this;
     for (const pruned of index.prune(entry)) {
       const keys = pruned.map((it) => versionKey(it.entry, fromMapKey(it.name), it.isDeletion));
-      await Promise.allSettled([...this.#loads]);
+      await this.#afterLoads();
       if (index !== this.index) return;
       await this.#delete(keys);
       yield pruned.reduce((sum, { bytes }) => sum + bytes, 0);

@@ -23,6 +23,8 @@ import type { Forwarder } from './forwarder.js';
 const versionsLevel = 2;
 /** Chunks that one scan reads. No iterator waits for the follower: it would keep deleted tables on the disk. */
 const scannedChunks = 16;
+/** Each record has two buffers of its own. The garbage collector pauses for long if many of them survive. */
+const scannedRecords = 2_048;
 /** Counting a key takes about as long as sending so many bytes. */
 const countBytes = 16;
 /** A scan remembers its look-ups for this many keys with several records. Each look-up walks all later versions of its key. */
@@ -159,7 +161,7 @@ async function* versionsAt(
         else shownEntries.set(name, shown);
       }
       gte = afterKey(page.at(-1)?.[0] ?? gte);
-      hasMore = bytes >= scannedChunks * chunkBytes;
+      hasMore = bytes >= scannedChunks * chunkBytes || records.length >= scannedRecords;
       if (hasMore) break;
     }
     // The store has the state at an entry as long as it has the log after that entry.
