@@ -15,6 +15,8 @@ import { etcdBlockBytes, type Part, PartEncoder, partsOf } from './snapshot-form
 
 /** Only its owner may read the file: it holds all data, and hashes of passwords. */
 const ownerOnly = 0o600;
+/** One sync of gigabytes would hold up the writes of a server on the same disk. */
+const unsyncedBytesMax = 8 << 20;
 
 /**
  * Writes a snapshot under another name, syncs it, and gives it its name. So a file of this name is always whole, and an older
@@ -31,17 +33,29 @@ export async function writeSnapshot<Result>(
     throw unwritable(file, error);
   });
   const parts = new PartEncoder();
+  let unsyncedBytes = 0;
+  let syncing = Promise.resolve();
   const write = async (bytes: readonly Uint8Array[]): Promise<void> => {
-    for (const each of bytes) {
-      await handle.writeFile(each).catch((error: unknown) => {
-        throw unwritable(file, error);
-      });
+    try {
+      for (const each of bytes) {
+        await handle.writeFile(each);
+        unsyncedBytes += each.length;
+      }
+      if (unsyncedBytes < unsyncedBytesMax) return;
+      await syncing;
+      [syncing, unsyncedBytes] = [handle.datasync(), 0];
+      syncing.catch(() => undefined);
+    } catch (error) {
+      throw unwritable(file, error);
     }
   };
   try {
     await write([parts.begin()]);
     const result = await work((part) => write(parts.encode(part)));
-    await handle.sync();
+    // The kernel reports a lost write only to one sync.
+    await Promise.all([syncing, handle.sync()]).catch((error: unknown) => {
+      throw unwritable(file, error);
+    });
     await handle.close();
     await rename(unfinished, file);
     await syncFolder(dirname(file));

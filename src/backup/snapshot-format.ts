@@ -37,7 +37,6 @@ export interface Source {
 /** Makes the bytes of a file, part by part. */
 export class PartEncoder {
   #sum = crc32(firstLine);
-  readonly #trailer = new EtcdTrailer();
 
   begin(): Uint8Array {
     return firstLine;
@@ -49,24 +48,22 @@ export class PartEncoder {
     head.writeUInt32BE(bytes.byteLength, 0);
     this.#sum = crc32(bytes, crc32(head.subarray(0, 4), this.#sum));
     head.writeUInt32BE(this.#sum, 4);
-    this.#trailer.add(head, bytes);
     return [head, bytes];
-  }
-
-  /** May follow the last part. */
-  etcdTrailer(): Uint8Array {
-    return this.#trailer.finish();
   }
 }
 
-/** Zeros up to a whole block, then the SHA-256 of all bytes before. */
-class EtcdTrailer {
+/** May follow the last part: zeros up to a whole block, then the SHA-256 of all bytes before. */
+export class EtcdTrailer {
   readonly #hash = createHash('sha256').update(firstLine);
   #bytes = firstLine.byteLength;
 
-  add(head: Uint8Array, part: Uint8Array): void {
-    this.#hash.update(head).update(part);
-    this.#bytes += head.byteLength + part.byteLength;
+  /** Takes the bytes of parts, and returns them. */
+  add(pieces: readonly Uint8Array[]): readonly Uint8Array[] {
+    for (const piece of pieces) {
+      this.#hash.update(piece);
+      this.#bytes += piece.byteLength;
+    }
+    return pieces;
   }
 
   finish(): Buffer {
@@ -85,7 +82,8 @@ export async function* partsOf(source: Source): AsyncIterable<Part> {
   let at = firstLine.byteLength;
   let sum = crc32(firstLine);
   let last: Part['$case'] | undefined;
-  const trailer = new EtcdTrailer();
+  const mayHaveTrailer = size === undefined || size % etcdBlockBytes === sha256Bytes;
+  const trailer = mayHaveTrailer ? new EtcdTrailer() : undefined;
   while (last !== 'end') {
     const head = Buffer.from(await source.read(headBytes));
     const length = head.byteLength < headBytes ? 0 : head.readUInt32BE(0);
@@ -100,13 +98,13 @@ export async function* partsOf(source: Source): AsyncIterable<Part> {
     if (part === undefined || (part.$case === 'begin') !== (last === undefined)) {
       throw changed(name, `the order of the parts, at byte ${at}`);
     }
-    trailer.add(head, bytes);
+    trailer?.add([head, bytes]);
     yield part;
     last = part.$case;
     at += headBytes + length;
   }
   const rest = await source.read(etcdBlockBytes + sha256Bytes + 1);
-  if (rest.byteLength === 0 || trailer.finish().equals(rest)) return;
+  if (rest.byteLength === 0 || trailer?.finish().equals(rest)) return;
   throw changed(
     name,
     size === undefined ? 'bytes follow its end' : `${size - at} bytes stand after its end`,

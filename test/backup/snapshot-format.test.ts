@@ -1,6 +1,11 @@
 import fc from 'fast-check';
 import t from 'tap';
-import { PartEncoder, partsOf, type Source } from '../../src/backup/snapshot-format.js';
+import {
+  EtcdTrailer,
+  PartEncoder,
+  partsOf,
+  type Source,
+} from '../../src/backup/snapshot-format.js';
 import { KeychainError } from '../../src/base/errors.js';
 import type { SnapshotPart } from '../../src/gen/keychaindb/v1/backup.js';
 import { refusal } from '../support/refusal.js';
@@ -99,4 +104,13 @@ t.test('other files, and files of a newer format, are told from damaged ones', a
     reason: 'BAD_REQUEST',
     message: /newer format than 1: use the version of keychaindb that saved it/,
   });
+});
+
+t.test("etcd's trailer may follow, and is checked", async (t) => {
+  const trailer = new EtcdTrailer();
+  trailer.add([whole.subarray(whole.indexOf('\n') + 1)]);
+  const file = Buffer.concat([whole, trailer.finish()]);
+  t.match(await read(file), parts);
+  await t.rejects(read(file.subarray(0, -1)), refusal('CORRUPT'));
+  await t.rejects(read(file.fill(0, file.length - 8)), refusal('CORRUPT'));
 });

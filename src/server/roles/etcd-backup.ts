@@ -1,6 +1,6 @@
 import { type CopiedCluster, copyState, readShareDefault } from '../../backup/copy.js';
 import { copyLocalState } from '../../backup/local-copy.js';
-import { PartEncoder } from '../../backup/snapshot-format.js';
+import { EtcdTrailer, PartEncoder } from '../../backup/snapshot-format.js';
 import type { Clock } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
 import { rangeRequestOf, watchStartOf } from '../../client/read-requests.js';
@@ -17,6 +17,7 @@ const chainMs = 4_000;
 export function etcdBackup(watches: Watching, clock: Clock): SaveBackup {
   return async (call, send) => {
     const parts = new PartEncoder();
+    const trailer = new EtcdTrailer();
     let first: readonly Uint8Array[] = [parts.begin()];
     // Without a quorum the chain may not answer, and then a backup is needed most.
     const copy = (await chainAnswers(call.renewed(chainMs), chainMs)) ? copyState : copyLocalState;
@@ -29,12 +30,12 @@ export function etcdBackup(watches: Watching, clock: Clock): SaveBackup {
       progress: () => undefined,
       write: (part) => {
         // The first line waits for the first part, so that a refused call sends no bytes.
-        const bytes = Buffer.concat([...first, ...parts.encode(part)]);
+        const bytes = Buffer.concat([...first, ...trailer.add(parts.encode(part))]);
         first = [];
         return send(bytes);
       },
     });
-    return parts.etcdTrailer();
+    return trailer.finish();
   };
 }
 

@@ -8,7 +8,12 @@ import type { Archive } from '../../../src/archive/archive.js';
 import { parseKeys, sealObject, unsealObject } from '../../../src/archive/object-format.js';
 import { readSegment } from '../../../src/archive/segments.js';
 import { etcdPartsOf } from '../../../src/backup/etcd-snapshot.js';
-import { type Part, PartEncoder, partsOf } from '../../../src/backup/snapshot-format.js';
+import {
+  EtcdTrailer,
+  type Part,
+  PartEncoder,
+  partsOf,
+} from '../../../src/backup/snapshot-format.js';
 import { noBytes } from '../../../src/base/bytes.js';
 import { KeychainError } from '../../../src/base/errors.js';
 import { checked, parseJson } from '../../../src/base/json-input.js';
@@ -153,11 +158,11 @@ const emptyParts = Array.from(
 async function backupFile(random: SeededRandom): Promise<void> {
   const place = ({ $case }: Part): number => Number($case === 'end') - Number($case === 'begin');
   const parts = emptyParts.toSorted((a, b) => place(a) - place(b));
-  const encoder = new PartEncoder();
-  const whole = [encoder.begin(), ...parts.flatMap((part) => encoder.encode(part))];
+  const [encoder, trailer] = [new PartEncoder(), new EtcdTrailer()];
+  const whole = [encoder.begin(), ...parts.flatMap((part) => trailer.add(encoder.encode(part)))];
   let rest = damaged(
     random,
-    Buffer.concat(random.chance(0.2) ? [...whole, encoder.etcdTrailer()] : whole),
+    Buffer.concat(random.chance(0.2) ? [...whole, trailer.finish()] : whole),
   );
   const read = async (bytes: number): Promise<Uint8Array> => {
     const first = rest.subarray(0, bytes);
