@@ -44,6 +44,8 @@ interface Capture extends Stamp {
 
 /** One failed request does not waste a large snapshot. */
 const pieceTries = 5;
+/** A snapshot rests only until clients have written this part of the log's bound. From half of it on, a compaction may overtake it. */
+const restingLogShare = 1 / 8;
 
 export class Maintenance {
   /** Of the snapshot that is being read. */
@@ -229,12 +231,19 @@ export class Maintenance {
     const folder = snapshotFolder(timeline.name, at, random.bytes(4));
     const put = (name: string, body: Uint8Array): Promise<void> =>
       loops.retried('snapshots', pieceTries, () => this.#parts.put(name, body));
+    const { bytes } = node.state.ledger;
     let [pieces, restedAt] = [0, at.index];
     const rest = (): Promise<void> => {
       const writes = node.state.ledger.watermark.index - restedAt;
       restedAt += writes;
-      // Cached values are read without I/O, so the event loop needs a turn even if nobody has written.
-      return writes > 0 ? this.#pace.rest(writes) : nextTurn(clock);
+      const { ledger, bounds } = node.state;
+      const written = Math.max(
+        (ledger.bytes - bytes) / bounds.bytesMax,
+        (restedAt - at.index) / bounds.entriesMax,
+      );
+      const mayRest = writes > 0 && written < restingLogShare;
+      // Cached values are read without I/O, so the event loop needs a turn in any case.
+      return mayRest ? this.#pace.rest(writes) : nextTurn(clock);
     };
     this.snapshotRevision = revision;
     this.#pace.begin();

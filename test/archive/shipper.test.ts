@@ -1,5 +1,6 @@
 import t from 'tap';
 import { newestName, parseSegment } from '../../src/archive/layout.js';
+import { Pace } from '../../src/base/pace.js';
 import { ArchivedCluster } from './archived-cluster.js';
 
 t.test('the log goes out once a second, and an idle cluster only polls one object', async (t) => {
@@ -217,3 +218,28 @@ t.test('the retention gets past more locked hours than fit between two read-back
   await it.until(() => !it.archive.objects.has(deletable));
   t.equal(it.names('/log/19').length, 60);
 });
+
+for (const [log, entriesMax] of [
+  ['has room', 100],
+  ['fills up', 50],
+] as const) {
+  t.test(`the rests of a snapshot while the log ${log}`, async (t) => {
+    const it = await ArchivedCluster.start({
+      objectBytes: 500,
+      snapshotEntries: 3,
+      bounds: { entriesMax },
+    });
+    await it.put('a', 'a'.repeat(500));
+    const before = it.names('/end-').length;
+    it.archive.faultOf = (_, name) => (name.includes('/snapshots/') ? 'hangs' : undefined);
+    await it.ship('b', 'c');
+    for (let n = 0; n < 10; n += 1) await it.put('d');
+    const rests = t.capture(Pace.prototype, 'rest', Pace.prototype.rest);
+    it.archive.heal();
+    await it.until(() => it.names('/end-').length > before);
+    t.equal(
+      rests().some(({ args: [writes = 0] }) => writes > 0),
+      log === 'has room',
+    );
+  });
+}
