@@ -1,6 +1,7 @@
 /* One server with a large store: beside etcd, and through all its background jobs under a memory limit. */
 import assert from 'node:assert/strict';
-import { rm } from 'node:fs/promises';
+import { randomBytes } from 'node:crypto';
+import { readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { storeBytes } from '../../src/log/disk-space.js';
 import { until } from '../lab/base/until.js';
@@ -110,6 +111,7 @@ async function life(size: Size, { rounds, batch, memoryMib }: Settings): Promise
   }
   await lab.kill('s1');
   await step('start after a kill', first, () => start(lab, 's1'));
+  await withArchive(lab, (saved) => step('snapshot in an archive', first, busy(saved)));
   await step(
     'backup',
     first,
@@ -129,6 +131,26 @@ async function life(size: Size, { rounds, batch, memoryMib }: Settings): Promise
     busy(() => start(lab, 's2')),
   );
   await step('check of all values', second, () => load('check:4', rounds, second));
+}
+
+/** Runs the first server with a new archive. `work` gets a function that waits for the first snapshot. */
+async function withArchive(
+  lab: Lab,
+  work: (saved: () => Promise<unknown>) => Promise<void>,
+): Promise<void> {
+  const archive = join(lab.dir, 'archive');
+  const restart = async (...flags: readonly string[]): Promise<void> => {
+    await lab.kill('s1');
+    lab.named('s1').flags = flags;
+    await start(lab, 's1');
+  };
+  const isSaved = async (): Promise<boolean> =>
+    (await readdir(archive, { recursive: true })).some((name) => /\/end-\d+$/.test(name));
+  await writeFile(`${archive}.key`, randomBytes(32).toString('hex'), { mode: 0o600 });
+  await restart(`--archive=${archive}`, `--archive-key-file=${archive}.key`);
+  await work(() => until('the archive has a snapshot', isSaved, stepMsMax, 2_000));
+  await restart();
+  await rm(archive, { recursive: true });
 }
 
 async function step(name: string, server: LabProcess, work: () => Promise<unknown>): Promise<void> {
