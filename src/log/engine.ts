@@ -33,6 +33,8 @@ export interface ScanRange {
   readonly lt: Uint8Array;
   readonly reverse?: boolean;
   readonly limit?: number;
+  /** The bytes that the caller will hold at once. A page may then be as large: under load, each page waits for a long turn. */
+  readonly heldBytes?: number;
 }
 
 /** The range of all keys. */

@@ -273,7 +273,7 @@ export class RocksEngine implements StorageEngine {
       limit: range.limit ?? -1,
       keyAsBuffer: true,
       valueAsBuffer: true,
-      highWaterMark: pageBytesMax,
+      highWaterMark: Math.max(pageBytesMax, range.heldBytes ?? 0),
     });
     this.#open += 1;
     let reading: Promise<Page | Error> | undefined;

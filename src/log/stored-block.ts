@@ -86,7 +86,7 @@ export async function readStoredBlocks(
   for await (const [key, sealed] of engine.scan(range)) {
     const { rest, gaps } = piecesOf(unseal(key, sealed));
     stored.push({ rest, gaps, index: numberOf(key) });
-    bytes += gaps.reduce((sum, { length }) => sum + length + recordCostBytes, rest.length);
+    bytes += rest.length + costOf(gaps);
     if (bytes >= bytesMax) break;
   }
   const records = await recordsOf(
@@ -99,6 +99,10 @@ export async function readStoredBlocks(
     assert(end.index === pieces.index, 'a block is stored under its last index', { end });
     return block;
   });
+}
+
+function costOf(gaps: readonly BlockGap[]): number {
+  return gaps.reduce((sum, { length }) => sum + length + recordCostBytes, 0);
 }
 
 function piecesOf(stored: Uint8Array): Pieces {
@@ -130,7 +134,7 @@ async function recordsOf(source: Source, gaps: readonly BlockGap[]): Promise<Rec
     return records;
   }
   const range = versionsBetween(numberOf(first.record) - 1, numberOf(last.record));
-  for await (const page of source.pages(range)) {
+  for await (const page of source.pages({ ...range, heldBytes: costOf(gaps) })) {
     for (const [key, sealed] of page) records.set(toMapKey(key), sealed);
   }
   return records;

@@ -5,6 +5,7 @@ import { encodeBlock, payloadChecksum } from '../../src/log/block.js';
 import { put } from '../../src/log/engine.js';
 import { blockKey, blocksBetween, versionKey } from '../../src/log/keys.js';
 import { putSealed, seal } from '../../src/log/record.js';
+import { RocksEngine } from '../../src/log/rocks-engine.js';
 import {
   decodeStoredBlock,
   encodeStoredBlock,
@@ -51,5 +52,25 @@ t.test('blocks with and without large values are read together, up to a size', a
     );
   t.same(await read(0, Infinity), expected);
   t.same(await read(2, Infinity), expected.slice(2));
-  t.same(await read(0, 400), expected.slice(0, 1), 'the values count for the size');
+  t.same(await read(0, 1_400), expected.slice(0, 1), 'the values count for the size');
+});
+
+t.test('the values of blocks come in few pages, since each waits for a turn', async (t) => {
+  const engine = await RocksEngine.open(t.testdir());
+  for (let index = 1; index <= 20; index += 1) {
+    const { block, version } = written(index, Buffer.alloc(100_000));
+    const stored = putSealed(blockKey(index), encodeStoredBlock(block, [version]));
+    await engine.write([put(version.key, version.sealed), stored], { sync: false });
+  }
+  const pages = engine.pages.bind(engine);
+  const sizes: number[] = [];
+  engine.pages = async function* (range) {
+    for await (const page of pages(range)) {
+      sizes.push(page.length);
+      yield page;
+    }
+  };
+  await readStoredBlocks(engine, blocksBetween(0, 20), Infinity);
+  t.same(sizes, [1, 19, 1, 19], 'the binding begins each scan with one record');
+  await engine.close();
 });

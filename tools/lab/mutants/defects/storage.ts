@@ -553,4 +553,11 @@ export const store: readonly Mutant[] = [
     'record(this.#late,',
     'record([],',
   ),
+  one(
+    'store: the values of blocks are read in small pages',
+    'R17',
+    'log/stored-block.ts',
+    'heldBytes: costOf(gaps)',
+    'heldBytes: 0',
+  ),
 ];
