@@ -11,9 +11,9 @@ import { planeOn, workload } from './kubernetes.js';
 import { cleanUp, run, tempDir, tied } from './programs.js';
 import { attempt, printRow, printTable } from './report.js';
 import { chosen, type Settings } from './settings.js';
-import { defaultKeys } from './speed.js';
+import { defaultKeys, loadOf } from './speed.js';
 
-const loads = ['get:128', 'put:128', 'update:64', 'watched:64', 'put:1'];
+const loads = ['get:128', 'page:4', 'put:128', 'update:64', 'watched:64', 'put:1'];
 const joinKeys = 100_000;
 
 export const perfRows = [...loads, 'cold-put:1', 'idle', 'kubernetes', 'join'];
@@ -58,7 +58,7 @@ export async function perf(settings: Settings): Promise<void> {
   }
   if (rows.includes('join')) {
     const cluster = await startCluster();
-    await fill(cluster, { keys: joinKeys }, settings);
+    await fill(cluster, { keys: joinKeys, bytes: settings.bytes }, settings);
     const [tail = cluster.named('s3')] = (await membersOf(cluster)).slice(-1);
     await replaceMember(cluster, tail);
     cluster.start(tail.id);
@@ -69,21 +69,23 @@ export async function perf(settings: Settings): Promise<void> {
 async function ofLoads(rows: readonly string[], settings: Settings): Promise<void> {
   if (rows.every((row) => row === 'kubernetes' || row === 'join')) return;
   const keys = settings.keys?.[0] ?? defaultKeys[0];
+  const { bytes } = settings;
   const seconds = settings.rounds * settings.seconds;
   const cluster = await startCluster();
-  await fill(cluster, { keys }, settings);
+  await fill(cluster, { keys, bytes }, settings);
   if (rows.includes('idle')) {
     await sleep(1_000 * settings.warmUp);
     await sample('idle', cluster, () => sleep(2_000 * seconds));
   }
-  for (const load of loads.filter((each) => rows.includes(each))) {
-    await warmUp(cluster, { load, keys, seconds: settings.warmUp });
-    await sample(load, cluster, () => goClient(cluster, { load, keys, seconds }));
+  for (const row of loads.filter((each) => rows.includes(each))) {
+    const load = loadOf(row, settings);
+    await warmUp(cluster, { load, keys, bytes, seconds: settings.warmUp });
+    await sample(load, cluster, () => goClient(cluster, { load, keys, bytes, seconds }));
   }
   if (rows.includes('cold-put:1')) {
     await cluster.killAll();
     await cluster.launch();
-    const load = { load: 'put:1', keys, seconds: settings.seconds };
+    const load = { load: 'put:1', keys, bytes, seconds: settings.seconds };
     await sample('cold-put:1', cluster, () => goClient(cluster, load));
   }
 }

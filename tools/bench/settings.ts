@@ -7,9 +7,9 @@ export interface Settings {
   readonly warmUp: number;
   /** Sizes of the store, ascending. Undefined: those of the part. */
   readonly keys: readonly number[] | undefined;
-  /** Of a value, in the parts `speed` and `large`. Undefined: that of the part. */
+  /** Of a value, in the parts `speed`, `perf` and `large`. Undefined: that of the part. */
   readonly bytes: number | undefined;
-  /** Replaces the number in the name of each row of `speed`. */
+  /** Replaces the number in the name of each row of `speed` and `perf`. */
   readonly inFlight: number | undefined;
   /** The limit of each server in the row `life`. */
   readonly memoryMib: number;

@@ -88,14 +88,18 @@ export async function speed(settings: Settings): Promise<void> {
   }
 }
 
+export function loadOf(row: string, { inFlight }: Settings): string {
+  return row.replace(/^cold-/, '').replace(/\d+$/, (own) => `${inFlight ?? own}`);
+}
+
 export async function roundsOf(
   clusters: Pair<Lab>,
   row: string,
   keys: number,
   settings: Settings,
 ): Promise<readonly Pair<GoResult>[]> {
-  const { bytes, inFlight } = settings;
-  const load = row.replace(/^cold-/, '').replace(/\d+$/, (own) => `${inFlight ?? own}`);
+  const { bytes } = settings;
+  const load = loadOf(row, settings);
   const isCold = (cluster: Lab): boolean =>
     row.startsWith('cold-') && cluster.product === 'keychaindb';
   for (const cluster of clusters) {
