@@ -1,4 +1,6 @@
 import t from 'tap';
+import { systemClock } from '../../src/base/clock.js';
+import { Pace } from '../../src/base/pace.js';
 import { startState } from '../../src/chain/protocol/start.js';
 import { Compaction, compactionDefault } from '../../src/chain/store/compaction.js';
 import { VersionStore } from '../../src/chain/store/version-store.js';
@@ -46,3 +48,20 @@ t.test(
     }
   },
 );
+
+for (const fill of [1, 1.1]) {
+  t.test(`the rests of a compaction with a log of ${fill} times its bound`, async (t) => {
+    const failed = (error: unknown) => t.error(error);
+    const { log } = await openLog({ engine: new MemoryEngine(), fatal: failed });
+    log.reset({ generation: 1, index: 1 });
+    const state = startState(identityOf('b'), 1, timing, 0);
+    state.ledger.last = { generation: 1, index: fill * state.bounds.entriesMax };
+    const versions = new VersionStore(log, { cacheBytes: 0 });
+    const parts = { state, log, versions, stored: () => log.settled(), give() {}, failed };
+    const compaction = new Compaction({ ...parts, clock: systemClock }, compactionDefault);
+    const rests = t.capture(Pace.prototype, 'rest');
+    compaction.look();
+    while (compaction.isRunning) await new Promise(setImmediate);
+    t.equal(rests().length > 0, fill === 1);
+  });
+}

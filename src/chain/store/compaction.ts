@@ -70,6 +70,8 @@ interface CompactionParts {
 const retryMs = 60_000;
 /** Milliseconds of work between two rests. */
 const sliceMs = 5;
+/** No rests above this part of the log's bound. A joining member replays the log, which takes longer than a snapshot of the same size. */
+const restingFillMax = 1.05;
 /** `reclaim` spares only the lists that have read a page within this many milliseconds. */
 const activeListMs = 1_000;
 
@@ -221,7 +223,7 @@ export class Compaction {
     const { state, clock } = this.#parts;
     if (clock.monotonic() >= this.#sliceEnd) {
       // Rests would let the log grow faster than it shrinks.
-      if (this.#hurried > 0 || fillOf(state) > 1.5) {
+      if (this.#hurried > 0 || fillOf(state) > restingFillMax) {
         await nextTurn(clock);
         this.#pace.begin();
       } else await this.#pace.rest();
