@@ -225,7 +225,35 @@ t.test('damage that one start has found is found by the next one, too', async (t
   t.match(await store.versions.open(1), /record a\/1\/a/);
 });
 
-t.test('a saved index is deleted, and counts no more, when the log is dropped', async (t) => {
+t.test('a saved index outlasts the sweeps before its entry', async (t) => {
+  const store = await savedStore();
+  const { log, versions } = store;
+  await save(store);
+  const entries = ({ index } = versions) =>
+    [...index.versionsThrough(7)].map(([, row]) => index.rows.entry.of(row));
+  log.drop({ generation: 1, index: 5 });
+  await versions.sweep(5).next();
+  await versions.open(7);
+  t.equal(entries().length, 7, 'after a crash amid a sweep, the next one repeats it');
+  for await (const _ of versions.sweep(5));
+  t.same([entries(), versions.unsaved], [[1, 5, 6, 7], 3]);
+  await versions.open(7);
+  t.same([entries(), versions.unsaved, versions.savedThrough], [[1, 5, 6, 7], 3, 7]);
+});
+
+t.test('a save replaces the chunks of an interrupted one', async (t) => {
+  const store = await savedStore();
+  const { log, versions } = store;
+  let asked = 0;
+  await versions.save({ entry: 7, revision: 8, chunkBytes: 1, goesOn: async () => ++asked < 7 });
+  log.drop({ generation: 1, index: 4 });
+  for await (const _ of versions.sweep(4));
+  await save(store);
+  await versions.open(7);
+  t.same([versions.savedThrough, versions.index.rows.size], [7, 5]);
+});
+
+t.test('a saved index is deleted, and counts no more, when the log begins after it', async (t) => {
   const { log, versions, records } = await savedStore();
   await versions.open(7);
   log.drop({ generation: 1, index: 7 });
@@ -242,7 +270,8 @@ t.test('a saved index is deleted, and counts no more, when the log is dropped', 
 
 t.test('an interrupted save leaves the older copy', async (t) => {
   const { versions } = await savedStore();
-  await versions.save({ entry: 7, revision: 8, chunkBytes: 1, goesOn: async () => false });
+  let asked = 0;
+  await versions.save({ entry: 7, revision: 8, chunkBytes: 1, goesOn: async () => ++asked < 3 });
   await versions.deleteOldCopies(async () => true);
   await versions.open(7);
   t.equal(versions.unsaved, 3);

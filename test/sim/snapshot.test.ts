@@ -174,6 +174,23 @@ class Chain {
   }
 }
 
+t.test('a store has a saved index at every drop of its log', async (t) => {
+  const chain = new Chain(3);
+  await chain.serve(2);
+  await chain.write(30);
+  await chain.compare();
+  const { node } = chain.head;
+  const covered: boolean[] = [];
+  node?.events$.subscribe((event) => {
+    if (event.type === 'LogDropped')
+      covered.push((node.versions.savedThrough ?? 0) >= event.through.id.index);
+  });
+  await chain.write(200);
+  await chain.compare();
+  t.ok(covered.length > 1);
+  t.notOk(covered.includes(false));
+});
+
 t.test('a node whose log ends before the chain’s begins', async (t) => {
   const old = { first: 'deleted while it was away', second: 'kept' };
   const chain = new Chain(3);

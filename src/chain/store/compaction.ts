@@ -31,10 +31,11 @@ import { holdMs, type VersionStore } from './version-store.js';
 /*
  * Frees what lies before the beginning of history (R17), beside the writes of the chain:
  *
- * 1. The old base and the log after it are folded into a new base. No live value is written again.
+ * 1. The old base and the log after it are folded into a new base. No live value is written again. If the base passes the saved
+ *    index, the index is saved anew, so that a start never has to read all values.
  * 2. The core drops the log before the new base, once no follower needs it.
  * 3. The dropped blocks are deleted, and so are the versions that only states before the log show.
- * 4. A large index is saved, since no older copy of it counts any more. It is also saved when it has grown by half.
+ * 4. A large index is saved when a third of it differs from the saved one.
  * 5. When the deleted records are a large part of the store, RocksDB rewrites its tables without them.
  */
 
@@ -161,12 +162,22 @@ export class Compaction {
     );
   }
 
-  /** A node that catches up would save its index again and again. */
   #isSaveDue(): boolean {
+    const { unsaved, index } = this.#parts.versions;
+    return unsaved >= Math.max(this.#options.unsavedMin, index.rows.size / 3) && this.#maySave();
+  }
+
+  /** Would a large store lose its saved index if the log began after this entry? */
+  #isSaveDueBefore(entry: number): boolean {
+    const { savedThrough = Infinity, index } = this.#parts.versions;
+    return savedThrough < entry && index.live.keys >= this.#options.unsavedMin && this.#maySave();
+  }
+
+  /** A node that catches up would save its index again and again. And a second copy for one entry would overwrite the first. */
+  #maySave(): boolean {
     const { state, versions } = this.#parts;
-    const { active, self, replica } = state;
-    if (versions.unsaved < Math.max(this.#options.unsavedMin, versions.index.rows.size / 3))
-      return false;
+    const { active, self, replica, ledger } = state;
+    if (versions.savedThrough === ledger.watermark.index) return false;
     return (
       !isTight(state) && (replica.isCurrent || (active !== undefined && servesIn(active, self)))
     );
@@ -261,6 +272,7 @@ export class Compaction {
       commitThrough(folded, block.end, changes);
       bytes = block.end.index === this.#countedFrom ? 0 : bytes + block.bytes.length;
     }
+    if (!this.#isOver && this.#isSaveDueBefore(folded.last.index)) await this.#saveIndex();
     if (this.#isOver || folded.last.index === from) return;
     const records = recordBase(baseOf(folded, old, changes), old?.base, this.#options.chunkBytes);
     log.record(records, { sync: true });

@@ -1,10 +1,11 @@
-import { toMapKey } from '../../base/bytes.js';
+import { equalBytes, toMapKey } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { encoded } from '../../base/message-writer.js';
 import { IndexChunk, type IndexedVersion, SavedIndex } from '../../gen/keychaindb/v1/store.js';
 import { put } from '../../log/engine.js';
 import type { EventLog } from '../../log/event-log.js';
-import { indexChunkKey, indexChunksOf, metaKey } from '../../log/keys.js';
+import { indexChunkKey, indexChunksOf, metaKey, rangeOfPrefix } from '../../log/keys.js';
+import { deleteRecords } from './base.js';
 import type { KeyIndex } from './key-index.js';
 
 /*
@@ -34,6 +35,9 @@ export async function saveIndex(
   { entry, revision, chunkBytes, goesOn }: Saving,
 ): Promise<SavedIndex | undefined> {
   const logStart = log.start.index;
+  // An interrupted save may have left other chunks for this entry.
+  await deleteRecords(log, rangeOfPrefix(indexChunksOf(entry)), goesOn);
+  if (!(await goesOn())) return undefined;
   let count = 0;
   for (const versions of chunksOf(index, entry, chunkBytes)) {
     const chunk = put(indexChunkKey(entry, count), encoded(IndexChunk, { versions }));
@@ -42,10 +46,19 @@ export async function saveIndex(
     await log.settled();
     if (!(await goesOn())) return undefined;
   }
-  const saved = { entry, revision, versions: count, logStart, rangeDeletions };
-  log.record([put(savedIndexKey, encoded(SavedIndex, saved))], { sync: false });
-  await log.settled();
+  const saved = { entry, revision, versions: count, logStart, rangeDeletions, sweptThrough: 0 };
+  await recordSaved(log, saved);
   return saved;
+}
+
+export function recordSaved(log: EventLog, saved: SavedIndex): Promise<void> {
+  log.record([put(savedIndexKey, encoded(SavedIndex, saved))], { sync: false });
+  return log.settled();
+}
+
+/** Once the log begins after the copy, a sweep may delete a tombstone that the copy lacks. A start would bring that key back. */
+export function isUsable(saved: SavedIndex | undefined, log: EventLog): saved is SavedIndex {
+  return saved !== undefined && log.start.index <= saved.entry;
 }
 
 function* chunksOf(index: KeyIndex, entry: number, chunkBytes: number): Iterable<IndexedVersion[]> {
@@ -80,14 +93,29 @@ export async function loadIndex(
 ): Promise<SavedIndex | undefined> {
   const bytes = await log.get(savedIndexKey);
   const saved = bytes && SavedIndex.decode(bytes);
-  if (saved?.logStart !== log.start.index || saved.entry > watermark) return undefined;
+  if (!isUsable(saved, log) || saved.entry > watermark) return undefined;
+  let count = 0;
+  let last: IndexedVersion | undefined;
+  const advance = (next?: IndexedVersion): void => {
+    if (last !== undefined && !isSwept(last, next, saved.sweptThrough))
+      index.add(toMapKey(last.key), last, last.recordBytes, last.valueBytes);
+    last = next;
+  };
   for await (const [, chunk] of log.scan(indexChunksOf(saved.entry))) {
     for (const each of IndexChunk.decode(chunk).versions) {
       // A version with a damaged record is left out, so that the start reads all records and reports the damage again.
       if (each.version > 0 && each.recordBytes === 0) continue;
-      index.add(toMapKey(each.key), each, each.recordBytes, each.valueBytes);
+      advance(each);
+      count += 1;
     }
   }
-  if (index.rows.size === saved.versions) return saved;
+  advance();
+  if (count === saved.versions) return saved;
   throw new KeychainError('CORRUPT', 'the saved index lacks versions');
+}
+
+/** Has `KeyIndex.prune` removed a version? It removes tombstones and replaced versions through an entry. */
+function isSwept(each: IndexedVersion, next: IndexedVersion | undefined, through: number): boolean {
+  if (each.version === 0) return each.index <= through;
+  return next !== undefined && next.index <= through && equalBytes(next.key, each.key);
 }

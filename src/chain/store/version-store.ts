@@ -23,7 +23,7 @@ import type { StagedVersion } from '../ledger/ledger.js';
 import { deleteRecords } from './base.js';
 import { KeyIndex, type Row } from './key-index.js';
 import { readWatermark } from './node-store.js';
-import { loadIndex, type Saving, saveIndex } from './saved-index.js';
+import { isUsable, loadIndex, recordSaved, type Saving, saveIndex } from './saved-index.js';
 import { ValueCache } from './value-cache.js';
 import { decodeRangeDeletion, decodeVersion, recordOf, valueEndOf } from './version-record.js';
 
@@ -85,6 +85,8 @@ export class VersionStore {
   /** The keys of the records that delete ranges, oldest first. */
   #rangeDeletions: Uint8Array[] = [];
   #saved: SavedIndex | undefined;
+  /** Versions of the saved index that sweeps have deleted since. */
+  #swept = 0;
   #pastDamage: { readonly damage: string; readonly before: number } | undefined;
   /** Those that began since the last step of a sweep. A set of their promises would keep the values until a full collection. */
   #loads: { running: number; ended?: () => void } = { running: 0 };
@@ -129,6 +131,7 @@ export class VersionStore {
     this.#saved = saved;
     this.#rangeDeletions = [...(saved?.rangeDeletions ?? [])];
     const { index } = this;
+    this.#swept = (saved?.versions ?? 0) - index.rows.size;
     const unsaved = versionsBetween(saved?.entry ?? 0, watermark);
     const ofTables = await this.#log.verify(unsaved).then(() => undefined, messageOfDamage);
     let damage: string | undefined;
@@ -182,24 +185,34 @@ export class VersionStore {
     return row;
   }
 
-  /** The number of versions that a start would read from their records. */
+  /** The number of versions that a start would read from their records, or skip in the saved index. */
   get unsaved(): number {
     // An index that may lack versions is not saved, so that every start meets the damage.
     if (this.#pastDamage !== undefined) return 0;
-    return this.index.rows.size - (this.#valid?.versions ?? 0);
+    const [saved, { size }] = [this.#valid, this.index.rows];
+    if (saved === undefined) return size;
+    const added = size - (saved.versions - this.#swept);
+    return added + this.#swept;
   }
 
-  /** The saved index, unless the log was dropped since. */
+  /** The entry through which the index is saved; undefined: a start would read all records. */
+  get savedThrough(): number | undefined {
+    return this.#valid?.entry;
+  }
+
   get #valid(): SavedIndex | undefined {
-    return this.#saved?.logStart === this.#log.start.index ? this.#saved : undefined;
+    return isUsable(this.#saved, this.#log) ? this.#saved : undefined;
   }
 
   /** No sweep may run meanwhile. */
   async save(saving: Saving): Promise<void> {
+    if (this.#pastDamage !== undefined) return;
     const { index } = this;
     const ranges = this.#rangeDeletions.filter((key) => numberOf(key) <= saving.entry);
     const saved = await saveIndex(this.#log, index, ranges, saving);
-    if (index === this.index) this.#saved = saved ?? this.#saved;
+    if (index !== this.index || saved === undefined) return;
+    this.#saved = saved;
+    this.#swept = 0;
   }
 
   /** Deletes the copies of the index that no start would use. Returns their bytes. */
@@ -316,6 +329,7 @@ export class VersionStore {
       const keys = pruned.map((it) => versionKey(it.entry, fromMapKey(it.name), it.isDeletion));
       await this.#afterLoads();
       if (index !== this.index) return;
+      this.#swept += pruned.length;
       await this.#delete(keys);
       yield pruned.reduce((sum, { bytes }) => sum + bytes, 0);
     }
@@ -323,6 +337,9 @@ export class VersionStore {
     const ranges = this.#rangeDeletions.filter((key) => numberOf(key) <= entry);
     this.#rangeDeletions.splice(0, ranges.length);
     await this.#delete(ranges);
+    const saved = this.#valid;
+    if (saved !== undefined && this.#swept > 0)
+      await recordSaved(this.#log, { ...saved, sweptThrough: entry });
   }
 
   async #delete(keys: readonly Uint8Array[]): Promise<void> {

@@ -35,12 +35,14 @@ export interface SavedIndex {
   /** The chunks have so many versions: all that the index had through this entry. */
   readonly entry: number;
   readonly versions: number;
-  /** The copy counts only while the log begins after this entry. When the log is dropped further, versions are deleted. */
+  /** The log began after this entry. Release 0.4.0 uses the copy only while it still does. */
   readonly logStart: number;
   /** The keys of the records that delete ranges, oldest first. */
   readonly rangeDeletions: readonly Uint8Array[];
   /** Of the data after `entry`. */
   readonly revision: number;
+  /** The versions that only states before this entry show were deleted after the chunks were written. A start skips them. */
+  readonly sweptThrough: number;
 }
 
 /** Versions in the order of their keys, and those of one key oldest first. */
@@ -238,7 +240,7 @@ export const BlockGap: MessageFns<BlockGap> = {
 };
 
 function createBaseSavedIndex(): SavedIndex {
-  return { entry: 0, versions: 0, logStart: 0, rangeDeletions: [], revision: 0 };
+  return { entry: 0, versions: 0, logStart: 0, rangeDeletions: [], revision: 0, sweptThrough: 0 };
 }
 
 export const SavedIndex: MessageFns<SavedIndex> = {
@@ -257,6 +259,9 @@ export const SavedIndex: MessageFns<SavedIndex> = {
     }
     if (message.revision !== 0) {
       writer.uint64(40, message.revision);
+    }
+    if (message.sweptThrough !== 0) {
+      writer.uint64(48, message.sweptThrough);
     }
     return writer;
   },
@@ -312,6 +317,14 @@ export const SavedIndex: MessageFns<SavedIndex> = {
             }
 
             message.revision = reader.uint64Number();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.sweptThrough = reader.uint64Number();
             continue;
           }
         }
