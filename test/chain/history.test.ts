@@ -272,7 +272,7 @@ t.test('an interrupted save leaves the older copy', async (t) => {
   const { versions } = await savedStore();
   let asked = 0;
   await versions.save({ entry: 7, revision: 8, chunkBytes: 1, goesOn: async () => ++asked < 3 });
-  await versions.deleteOldCopies(async () => true);
+  t.ok((await versions.deleteOldCopies(async () => true)) > 0, 'its own chunks are deleted');
   await versions.open(7);
   t.equal(versions.unsaved, 3);
 });

@@ -177,7 +177,8 @@ class Chain {
 t.test('a store has a saved index at every drop of its log', async (t) => {
   const chain = new Chain(3);
   await chain.serve(2);
-  await chain.write(30);
+  const keys = Array.from({ length: 100 }, (_, i) => `lasting-${i}`);
+  await chain.putAll(keys, 'value');
   await chain.compare();
   const { node } = chain.head;
   const covered: boolean[] = [];

@@ -32,7 +32,7 @@ import { holdMs, type VersionStore } from './version-store.js';
  * Frees what lies before the beginning of history (R17), beside the writes of the chain:
  *
  * 1. The old base and the log after it are folded into a new base. No live value is written again. If the base passes the saved
- *    index, the index is saved anew, so that a start never has to read all values.
+ *    index of a large store, the index is saved anew: without it a start reads all values.
  * 2. The core drops the log before the new base, once no follower needs it.
  * 3. The dropped blocks are deleted, and so are the versions that only states before the log show.
  * 4. A large index is saved when a third of it differs from the saved one.
@@ -167,10 +167,11 @@ export class Compaction {
     return unsaved >= Math.max(this.#options.unsavedMin, index.rows.size / 3) && this.#maySave();
   }
 
-  /** Would a large store lose its saved index if the log began after this entry? */
+  /** Would a large store lose its saved index if the log began after this entry? An index of mostly past versions is saved after its sweep. */
   #isSaveDueBefore(entry: number): boolean {
     const { savedThrough = Infinity, index } = this.#parts.versions;
-    return savedThrough < entry && index.live.keys >= this.#options.unsavedMin && this.#maySave();
+    const isWorth = index.live.keys >= Math.max(this.#options.unsavedMin, index.rows.size / 3);
+    return savedThrough < entry && isWorth && this.#maySave();
   }
 
   /** A node that catches up would save its index again and again. And a second copy for one entry would overwrite the first. */
@@ -330,7 +331,7 @@ export class Compaction {
     await stored();
     if (!this.#isOver)
       await versions.save({ entry: watermark.index, revision, chunkBytes, goesOn });
-    if (!this.#isOver) await versions.deleteOldCopies(goesOn);
+    if (!this.#isOver) this.#deletedBytes += await versions.deleteOldCopies(goesOn);
   }
 }
 

@@ -14,6 +14,7 @@ import {
   numberOf,
   parseVersionKey,
   rangeDeletionKey,
+  rangeOfPrefix,
   versionKey,
   versionsBetween,
 } from '../../log/keys.js';
@@ -215,10 +216,12 @@ export class VersionStore {
     this.#swept = 0;
   }
 
-  /** Deletes the copies of the index that no start would use. Returns their bytes. */
-  deleteOldCopies(goesOn: Saving['goesOn']): Promise<number> {
-    const lt = indexChunksOf(this.#valid?.entry ?? lastEntry);
-    return deleteRecords(this.#log, { gte: indexPrefix, lt }, goesOn);
+  /** Deletes the copies of the index that no start would use, also unfinished ones. Returns their bytes. */
+  async deleteOldCopies(goesOn: Saving['goesOn']): Promise<number> {
+    const all = rangeOfPrefix(indexPrefix);
+    const kept = rangeOfPrefix(indexChunksOf(this.savedThrough ?? lastEntry));
+    const older = await deleteRecords(this.#log, { gte: all.gte, lt: kept.gte }, goesOn);
+    return older + (await deleteRecords(this.#log, { gte: kept.lt, lt: all.lt }, goesOn));
   }
 
   /** The record that lets the next start check its index; it belongs into the batch of the watermark. */
