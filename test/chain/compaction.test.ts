@@ -65,3 +65,32 @@ for (const fill of [1, 1.1]) {
     t.equal(rests().length > 0, fill === 1);
   });
 }
+
+t.test('the rewrite of a large store waits until clients write little', async (t) => {
+  const failed = (error: unknown) => t.error(error);
+  const { log } = await openLog({ engine: new MemoryEngine(), fatal: failed });
+  const state = startState(identityOf('b'), 1, timing, 0);
+  const versions = new VersionStore(log, { cacheBytes: 0 });
+  versions.index.bytes = 20e9;
+  versions.index.live.bytes = 20e9;
+  t.capture(versions, 'deleteOldCopies', async () => 15e9);
+  const rewrites = t.capture(log, 'reclaim');
+  let now = 0;
+  const clock = Object.create(systemClock, { monotonic: { value: () => now } });
+  const parts = { state, log, versions, stored: () => log.settled(), give() {}, failed, clock };
+  const compaction = new Compaction(parts, compactionDefault);
+  const rewritesAfter = async (bytes: number) => {
+    now += 10_000;
+    state.ledger.bytes += bytes;
+    state.kept = { ...state.kept, base: { ...state.kept.base, bytes: state.ledger.bytes } };
+    compaction.look();
+    while (compaction.isRunning) await new Promise(setImmediate);
+    return rewrites().length;
+  };
+  await rewritesAfter(0);
+  log.reset({ generation: 1, index: 1 });
+  compaction.dropped();
+  t.equal(await rewritesAfter(400e6), 0);
+  t.equal(await rewritesAfter(1e6), 1);
+  t.equal(await rewritesAfter(0), 0, 'once');
+});

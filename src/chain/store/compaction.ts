@@ -1,5 +1,6 @@
 import { fromMapKey, noBytes, toMapKey } from '../../base/bytes.js';
 import { type Clock, nextTurn } from '../../base/clock.js';
+import { memoryBounds } from '../../base/memory-bounds.js';
 import { Pace } from '../../base/pace.js';
 import { deletedRangesOf, leap } from '../../data/records.js';
 import { type Envelope, SnapshotBase } from '../../gen/keychaindb/v1/log.js';
@@ -36,7 +37,8 @@ import { holdMs, type VersionStore } from './version-store.js';
  * 2. The core drops the log before the new base, once no follower needs it.
  * 3. The dropped blocks are deleted, and so are the versions that only states before the log show.
  * 4. A large index is saved when a third of it differs from the saved one.
- * 5. When the deleted records are a large part of the store, RocksDB rewrites its tables without them.
+ * 5. When the deleted records are a large part of the store, RocksDB rewrites its tables without them. This waits while clients write
+ *    much: RocksDB's own merges then free the space.
  */
 
 export interface CompactionOptions {
@@ -75,6 +77,12 @@ const sliceMs = 5;
 const restingFillMax = 1.05;
 /** `reclaim` spares only the lists that have read a page within this many milliseconds. */
 const activeListMs = 1_000;
+/** RocksDB merges no new tables during a rewrite, and throttles writes from 20 of them on. These bytes fill 12. */
+const besideRewriteBytesMax = 6 * memoryBounds.writeBuffers.all;
+/** The speed of a rewrite, about. */
+const rewrittenBytesPerMs = 100_000;
+/** Milliseconds over which the rate of writes is measured. */
+const rateMs = 10_000;
 
 export class Compaction {
   readonly #parts: CompactionParts;
@@ -93,6 +101,8 @@ export class Compaction {
   #hasDropped = true;
   /** Bytes of deleted records that may still be in RocksDB's tables. */
   #deletedBytes = 0;
+  /** The ledger's bytes at a monotonic time, and their rate before it. */
+  #written = { at: -Infinity, bytes: 0, perMs: 0 };
   /** Callers of `reclaim` that wait: the work goes on without rests. */
   #hurried = 0;
   /** The oldest state that was kept when space was last freed because it was short (R31). A list may have held it. */
@@ -114,6 +124,7 @@ export class Compaction {
   /** Starts a run if there is something to do. */
   look(): void {
     const { clock, state, versions, failed } = this.#parts;
+    this.#measureWrites(clock.monotonic(), state.ledger.bytes);
     if (this.isRunning || this.#pace.isStopped || clock.monotonic() < this.#notBefore) return;
     const { bytes, live } = versions.index;
     const keptFrom = this.#keptFrom(activeListMs);
@@ -124,7 +135,7 @@ export class Compaction {
       return;
     }
     const isDue = this.#isBaseDue();
-    if (isDue || this.#hasDropped || this.#isSaveDue())
+    if (isDue || this.#hasDropped || this.#isSaveDue() || this.#isRewriteDue())
       this.#start({ isDue, isAll: false }).catch(failed);
   }
 
@@ -160,6 +171,20 @@ export class Compaction {
       this.#keptFrom(holdMs) > tried.historyFrom ||
       isWorthBase(state, ledger.bytes - tried.bytes, ledger.watermark.index - tried.index)
     );
+  }
+
+  #measureWrites(now: number, bytes: number): void {
+    const last = this.#written;
+    if (now - last.at < rateMs) return;
+    this.#written = { at: now, bytes, perMs: (bytes - last.bytes) / (now - last.at) };
+  }
+
+  #isRewriteDue(): boolean {
+    const { state, versions } = this.#parts;
+    const { bytes } = versions.index;
+    const isMuch = this.#deletedBytes >= bytes / 2 && isWorthBase(state, this.#deletedBytes, 0);
+    const besideBytes = (this.#written.perMs * bytes) / rewrittenBytesPerMs;
+    return isMuch && besideBytes <= besideRewriteBytesMax && canRewrite(state, bytes);
   }
 
   #isSaveDue(): boolean {
@@ -217,9 +242,8 @@ export class Compaction {
     if (isDue && !this.#isOver) await this.#moveBase(isAll);
     if (this.#hasDropped && !this.#isOver) await this.#deleteDropped();
     if (!this.#hasDropped && !this.#isOver && this.#isSaveDue()) await this.#saveIndex();
-    const deleted = this.#deletedBytes;
-    const isMuch = deleted >= versions.index.bytes / 2 && isWorthBase(state, deleted, 0);
-    if (this.#isOver || !(isAll || isMuch) || !canRewrite(state, versions.index.bytes)) return;
+    const rewrites = isAll ? canRewrite(state, versions.index.bytes) : this.#isRewriteDue();
+    if (this.#isOver || !rewrites) return;
     this.#deletedBytes = 0;
     await log.reclaim(rangeOfPrefix(versionPrefix, blockPrefix));
   }

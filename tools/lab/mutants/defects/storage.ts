@@ -365,6 +365,13 @@ export const store: readonly Mutant[] = [
     'sweptThrough: 0',
   ),
   one(
+    'store: tables are rewritten amid many writes',
+    'R17',
+    'chain/store/compaction.ts',
+    'besideBytes <= besideRewriteBytesMax',
+    'besideBytes >= -besideRewriteBytesMax',
+  ),
+  one(
     'store: a base passes the saved index',
     'R17',
     'chain/store/compaction.ts',
