@@ -36,19 +36,20 @@ export function asField<P extends Piece>(field: number, message: readonly P[]): 
 
 /** Gives the items of a repeated field another field number, in place. */
 export function renumbered(field: number, piece: Piece): Piece {
-  const renumber = (items: Uint8Array): Uint8Array => {
-    for (const reader = new BinaryReader(items); reader.pos < items.length; reader.bytes()) {
-      items[reader.pos] = tagOf(field);
-      reader.pos += 1;
-    }
-    return items;
-  };
-  if (piece instanceof Uint8Array) return renumber(piece);
-  const lazy = piece;
-  async function* parts(): AsyncIterable<Uint8Array> {
-    for await (const part of lazy.parts()) yield renumber(part);
+  if (piece instanceof Uint8Array) return renumber(field, piece);
+  return { length: piece.length, parts: () => renumberedParts(field, piece) };
+}
+
+async function* renumberedParts(field: number, piece: LazyPiece): AsyncIterable<Uint8Array> {
+  for await (const part of piece.parts()) yield renumber(field, part);
+}
+
+function renumber(field: number, items: Uint8Array): Uint8Array {
+  for (const reader = new BinaryReader(items); reader.pos < items.length; reader.bytes()) {
+    items[reader.pos] = tagOf(field);
+    reader.pos += 1;
   }
-  return { length: piece.length, parts };
+  return items;
 }
 
 /** Bytes of a field with this many bytes of content. */

@@ -111,7 +111,7 @@ export function withoutValue(entry: RangeEntry): RangeEntry {
     : { ...entry, value: noBytes, valueBytes: undefined };
 }
 
-interface PagePlan extends RangePlan {
+export interface PagePlan extends RangePlan {
   readonly isEncoded?: boolean;
   /** The first encoded page names the bytes of the whole list. */
   readonly needsLength?: boolean;

@@ -11,7 +11,15 @@ import type { RangeEntry, TxnOperation, TxnResult } from '../gen/keychaindb/v1/k
 import type { EtcdCall } from './call.js';
 import type { Piece } from './encoded.js';
 import { type AskedKeys, isOneKey, keyValueOf, rangeOf } from './keys.js';
-import { checkRange, hasFilters, Pages, passes, planOf, type RangePlan } from './range-plan.js';
+import {
+  checkRange,
+  hasFilters,
+  type PagePlan,
+  Pages,
+  passes,
+  planOf,
+  type RangePlan,
+} from './range-plan.js';
 import { findKey, newestRevision, type ReadOptions, serializable } from './revision.js';
 import { encodedKeys, keptBytesMax, type List, reserve, selection } from './selection.js';
 
@@ -95,12 +103,19 @@ async function listOf(call: EtcdCall, request: RangeRequest, how: ReadOptions): 
   const { kvs, totalBytes: length } = first.encoded;
   call.kept.valueBytes += kvs.length;
   reserve(call, 0);
-  async function* parts(): AsyncIterable<Uint8Array> {
-    yield kvs;
-    while (!pages.isDone) yield encodedKeys(await pages.next(plan));
-  }
+  const parts = (): AsyncIterable<Uint8Array> => encodedPages(kvs, pages, plan);
   const more = limit > 0 && count > limit;
   return { revision, count, more, kvs: pages.isDone ? kvs : { length, parts } };
+}
+
+/** Not nested in `listOf`: V8 keeps a generator function, and so the page in its closure, until a full garbage collection. */
+async function* encodedPages(
+  first: Uint8Array,
+  pages: Pages,
+  plan: PagePlan,
+): AsyncIterable<Uint8Array> {
+  yield first;
+  while (!pages.isDone) yield encodedKeys(await pages.next(plan));
 }
 
 const all: RangePlan = { limit: 0, descending: false, keysOnly: false };
