@@ -110,19 +110,26 @@ function piecesOf(stored: Uint8Array): Pieces {
   return SplitBlock.decode(stored.subarray(1));
 }
 
+/** The checksums of the entries cover the values. Those of the records are needed only to name a damaged one. */
 function joined({ rest, gaps }: Pieces, records: Records): LogBlock {
   if (gaps.length === 0) return decodeBlock(rest);
+  const sealedOf = (record: Uint8Array): Uint8Array => {
+    const sealed = records.get(toMapKey(record));
+    if (sealed !== undefined) return sealed;
+    throw new KeychainError('CORRUPT', `record ${nameOf(record)} is missing`);
+  };
   const parts: Uint8Array[] = [];
   let from = 0;
   for (const { at, record, start, length } of gaps) {
-    const sealed = records.get(toMapKey(record));
-    if (sealed === undefined) {
-      throw new KeychainError('CORRUPT', `record ${nameOf(record)} is missing`);
-    }
-    parts.push(rest.subarray(from, at), unseal(record, sealed).subarray(start, start + length));
+    parts.push(rest.subarray(from, at), sealedOf(record).subarray(start, start + length));
     from = at;
   }
-  return decodeBlock(Buffer.concat([...parts, rest.subarray(from)]));
+  try {
+    return decodeBlock(Buffer.concat([...parts, rest.subarray(from)]));
+  } catch (error) {
+    for (const { record } of gaps) unseal(record, sealedOf(record));
+    throw error;
+  }
 }
 
 async function recordsOf(source: Source, gaps: readonly BlockGap[]): Promise<Records> {
