@@ -28,7 +28,7 @@ import {
   versionPrefix,
 } from '../log/keys.js';
 import { openLog } from '../log/open-log.js';
-import { RocksEngine } from '../log/rocks-engine.js';
+import { openEngine as openOnDisk } from '../log/rocks-engine.js';
 import type { Part } from './snapshot-format.js';
 import { VersionLoader } from './version-loader.js';
 
@@ -125,7 +125,7 @@ async function openStore({
   clusterId,
   random,
   fatal,
-  openEngine = (at) => makeFolder(at).then(() => RocksEngine.open(at)),
+  openEngine = (at) => makeFolder(at).then(() => openOnDisk(at)),
 }: RestoredNodeOptions): Promise<Store> {
   const folder = await DataFolder.open({ dir, kind: 'node', id, random, openEngine });
   await folder.bindCluster(clusterId);
@@ -168,7 +168,8 @@ async function finish(
   revision: number,
 ): Promise<void> {
   let keys = 0;
-  for await (const page of log.sealedPages(rangeOfPrefix(versionPrefix))) keys += page.length;
+  const all = { ...rangeOfPrefix(versionPrefix), ignoresValues: true } as const;
+  for await (const page of log.sealedPages(all)) keys += page.length;
   if (keys !== end.keys) {
     const message = `the snapshot says that it has ${end.keys} keys, and it has ${keys}: take another backup`;
     throw new KeychainError('CORRUPT', message);

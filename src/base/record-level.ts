@@ -8,6 +8,6 @@
  *   leases and users in the chain's log.
  * - 2: `leases_checkpointed`, `tokens_prolonged` and `TxnRecord.deleted_ranges` in the chain's log; version records in snapshots.
  * - 3: `note_servers` and `set_min_copies` in the coordinators' log, and views with a minimum of copies.
- *   `AuthChanged.standby` and `PasswordSalt.bcrypt` in the chain's log.
+ *   `AuthChanged.standby` and `PasswordSalt.bcrypt` in the chain's log; `SnapshotChunk.sealed`.
  */
 export const recordLevelKnown = 3;

@@ -52,7 +52,9 @@ export function inspect(
 export interface NodeFacts {
   /** Undefined while the node opens its store. */
   readonly state: NodeState | undefined;
-  readonly engine: Pick<StorageEngine, 'property'>;
+  readonly engine: Pick<StorageEngine, 'property' | 'blobBytes'>;
+  /** Of the records of all kept versions. */
+  readonly versionBytes?: number | undefined;
   /** The size of the store's files. */
   readonly storeBytes: number;
   /** Monotonic milliseconds. */
@@ -61,9 +63,11 @@ export interface NodeFacts {
 
 /** The node's part of `Server.Describe`. */
 export function describeNode(facts: NodeFacts): Omit<DescribeResponse, 'clientUrls'> {
-  const { state, engine, storeBytes, now } = facts;
+  const { state, engine, versionBytes = Infinity, storeBytes, now } = facts;
   const bytesOf = (name: string): number => engine.property?.(`rocksdb.${name}`) ?? Number.NaN;
-  const estimate = bytesOf('estimate-live-data-size') + bytesOf('cur-size-all-mem-tables');
+  const inBlobs = Math.min(engine.blobBytes ?? 0, versionBytes);
+  const estimate =
+    inBlobs + bytesOf('estimate-live-data-size') + bytesOf('cur-size-all-mem-tables');
   return {
     revision: state?.ledger.committedRevision ?? 0,
     historyFrom: state?.ledger.historyFrom ?? 0,

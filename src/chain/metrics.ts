@@ -196,6 +196,8 @@ export function nodeMetrics({ metrics, meter, node, now, engine }: NodeMetricsOp
   }
   metrics.queues(() => node()?.queues ?? []);
   storageMetrics(metrics, engine);
+  const ofBlobs = 'Bytes in blob files, which hold large values outside of the tables.';
+  metrics.gauge('keychaindb_blob_bytes', ofBlobs, () => engine.blobBytes);
 }
 
 function aliasOf<Name extends string>(

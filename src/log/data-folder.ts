@@ -18,6 +18,9 @@ export const formatOfBases = 2;
 /** The format of a node's store with version records. */
 const formatOfVersions = 4;
 
+/** The format of a store that may have blob files. */
+const formatOfBlobs = formatOfRecords(3);
+
 /** The format of a log that may have records of this level (`View.records`), which is not 0. */
 export function formatOfRecords(records: number): number {
   return formatOfBases + records;
@@ -115,6 +118,7 @@ export class DataFolder {
     this.dir = dir;
     this.#random = random;
     this.#identity = identity;
+    this.#allowBlobs();
   }
 
   static async open(options: {
@@ -255,6 +259,10 @@ export class DataFolder {
     await this.#write(change, (identity) => this.engine.clear([identity, ...kept]));
   }
 
+  #allowBlobs(): void {
+    if (this.#identity.format >= formatOfBlobs) this.engine.allowBlobs?.();
+  }
+
   /** One write after the other: a change counts once it is on the disk, and a failed one never does. */
   #write(
     change: Partial<Identity>,
@@ -264,6 +272,7 @@ export class DataFolder {
       const identity = { ...this.#identity, ...change };
       await store(recordIdentity(identity));
       this.#identity = identity;
+      this.#allowBlobs();
     });
     this.#written = written.catch(() => undefined);
     return written;

@@ -2,6 +2,8 @@ export interface Put {
   readonly type: 'put';
   readonly key: Uint8Array;
   readonly value: Uint8Array;
+  /** The value with its checksum, if the caller has it: `EventLog` then need not copy the value. */
+  readonly sealed?: Uint8Array;
 }
 
 /** One change to the keyspace. */
@@ -35,6 +37,8 @@ export interface ScanRange {
   readonly limit?: number;
   /** The bytes that the caller will hold at once. A page may then be as large: under load, each page waits for a long turn. */
   readonly heldBytes?: number;
+  /** The caller needs only the keys. Blob files are not read, and a reference stands for each of their values. */
+  readonly ignoresValues?: true;
 }
 
 /** The range of all keys. */
@@ -48,6 +52,38 @@ export interface DiskSpace {
   readonly isThrottled?: boolean;
 }
 
+/** Numbered files beside a keyspace, which only grow (blob-engine.ts). */
+export interface BlobFiles {
+  readonly isReadOnly?: boolean;
+  list(): Promise<readonly number[]>;
+  /** 0 if the file is missing. */
+  sizeOf(file: number): Promise<number>;
+  /** Fewer bytes: the file is missing, truncated or unreadable. */
+  read(file: number, offset: number, length: number): Promise<Uint8Array>;
+  /** Resolves when the values are synced. Offset 0 makes the file. */
+  append(file: number, offset: number, values: readonly Uint8Array[]): Promise<void>;
+  remove(file: number): Promise<void>;
+}
+
+/** RocksDB would take a name that ends in `.blob` for a file of its own, and delete it. */
+export function blobFileName(file: number): string {
+  return `values-${String(file).padStart(6, '0')}`;
+}
+
+/** Undefined: this is not the name of a blob file. */
+export function blobFileNumber(name: string): number | undefined {
+  const [, digits] = /^values-(\d{6,10})$/.exec(name) ?? [];
+  return digits === undefined ? undefined : Number(digits);
+}
+
+/** One pass of the garbage collection of blob files. */
+export interface Collection {
+  /** Also rewrites the files with little garbage. */
+  readonly isAll: boolean;
+  /** Asked after each step; false ends the pass. */
+  readonly goesOn: () => boolean | Promise<boolean>;
+}
+
 /**
  * An ordered keyspace of bytes on a disk (RocksDB) or in memory (tests, simulator): the port below the
  * log. Both pass one contract suite (test/log/engine-contract.ts). A failed call rejects. After a failed synced write the caller
@@ -55,7 +91,7 @@ export interface DiskSpace {
  */
 export interface StorageEngine {
   /** RocksDB or LevelDB; an engine in memory has none. */
-  readonly name?: string;
+  readonly name?: string | undefined;
   get(key: Uint8Array): Promise<Uint8Array | undefined>;
   /** Atomic. With `sync` it resolves when the batch is on the disk. Calls take effect in call order. */
   write(ops: readonly WriteOp[], options: { readonly sync: boolean }): Promise<void>;
@@ -69,6 +105,12 @@ export interface StorageEngine {
   pages(range: ScanRange): AsyncIterable<Page>;
   /** Gives the disk back what deleted records of a range need. Until then it stays in the engine's files. */
   reclaim?(range: ScanRange): Promise<void>;
+  /** From now on the engine may keep large versions in blob files, which releases before 0.5.0 can't read. */
+  allowBlobs?(): void;
+  /** Bytes of the blob files, with the values of deleted records. */
+  readonly blobBytes?: number;
+  /** Gives the disk back what those values need. Files that are damaged, or too large to copy on this disk, stay. */
+  collect?(collection: Collection): Promise<void>;
   /**
    * Checks the parts of the engine's files that hold a range. Rejects with CORRUPT: then a scan of the range may skip records, or
    * return older ones. `rest` is awaited after each mebibyte.

@@ -6,6 +6,7 @@ import { KeychainError } from '../base/errors.js';
 import { EntryId } from '../gen/keychaindb/v1/log.js';
 import { type LogBlock, sameEntry } from './block.js';
 import {
+  type Collection,
   type DiskSpace,
   del,
   type Page,
@@ -32,7 +33,7 @@ import {
 } from './keys.js';
 import { readVersions } from './read-versions.js';
 import { RecentBlocks } from './recent-blocks.js';
-import { getChecked, putSealed, unseal } from './record.js';
+import { getChecked, putSealed, seal, unseal } from './record.js';
 import { encodeStoredBlock, readStoredBlocks, type VersionRecord } from './stored-block.js';
 
 export { type LogBlock, origin, sameEntry } from './block.js';
@@ -363,6 +364,16 @@ export class EventLog {
     await this.#engine.reclaim?.(range);
   }
 
+  /** As `StorageEngine.collect`. */
+  async collect(collection: Collection): Promise<void> {
+    await this.#engine.collect?.(collection);
+  }
+
+  /** As `StorageEngine.blobBytes`. */
+  get blobBytes(): number {
+    return this.#engine.blobBytes ?? 0;
+  }
+
   /** As `StorageEngine.verify`. */
   async verify(range: ScanRange, rest?: () => Promise<void>): Promise<void> {
     await this.#engine.verify?.(range, rest);
@@ -546,5 +557,7 @@ export class EventLog {
 }
 
 function addRecords(to: WriteOp[], ops: readonly WriteOp[]): void {
-  for (const op of ops) to.push(op.type === 'put' ? putSealed(op.key, op.value) : op);
+  for (const op of ops) {
+    to.push(op.type === 'put' ? put(op.key, op.sealed ?? seal(op.key, op.value)) : op);
+  }
 }

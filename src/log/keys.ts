@@ -10,6 +10,7 @@ import type { ScanRange } from './engine.js';
  *   i entry, number                chunk of the index as it was at an entry; `m saved-index` says which chunks count
  *   k [number]                     the base, and its chunks
  *   m name                         meta records
+ *   m "blob-file" number           the size and the key range of a blob file
  *   m "receipt" number             receipt of the newest batch; the next batch deletes it
  *   l last index of the block      blocks, 8 bytes big-endian
  *   p                              users and roles
@@ -31,6 +32,7 @@ export const versionPrefix = prefix('a');
 export const indexPrefix = prefix('i');
 export const baseKey = prefix('k');
 export const metaPrefix = prefix('m');
+export const blobFilePrefix = prefix('mblob-file');
 export const receiptPrefix = prefix('mreceipt');
 export const blockPrefix = prefix('l');
 export const objectPrefix = prefix('o');
@@ -175,6 +177,10 @@ export const lastEntry = Number.MAX_SAFE_INTEGER - 1;
 /** The first key after this one. */
 export function afterKey(key: Uint8Array): Uint8Array {
   return Buffer.concat([key, Uint8Array.of(0)]);
+}
+
+export function blobFileKey(file: number): Uint8Array {
+  return numbered(blobFilePrefix, file);
 }
 
 export function receiptKey(number: number): Uint8Array {

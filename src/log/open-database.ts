@@ -25,7 +25,7 @@ export const writeBufferBytes = memoryBounds.writeBuffers.all / 2;
  */
 const allFiles = 0xff_ff_ff_ff;
 /** A read opens any further table, and loads its index. */
-const openTablesMax = Math.max(1_000, Math.floor(0.45 * descriptorReserve(descriptorsMax())));
+const openTablesMax = Math.max(1_000, Math.floor(0.3 * descriptorReserve(descriptorsMax())));
 /** Every table of a store up to this size is checked before it is opened. That takes about 0.1 s. */
 const smallStoreBytes = 64 << 20;
 /** The records that are overwritten in place. Nothing but the engine's checksums shows that a newer value of one is lost. */

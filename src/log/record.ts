@@ -33,11 +33,9 @@ export function encodeSealed<Message>(
   return { bytes, sealed };
 }
 
-/** The bytes that `seal` would append. */
-export function checksumFor(key: Uint8Array, value: Uint8Array): Uint8Array {
-  const checksum = allocate(checksumBytes);
-  setUint32(checksum, 0, checksumOf(key, value));
-  return checksum;
+/** For a record whose checksum was checked. */
+export function valueIn(sealed: Uint8Array): Uint8Array {
+  return sealed.subarray(0, -checksumBytes);
 }
 
 export function checksumIn(sealed: Uint8Array): Uint8Array {

@@ -3,6 +3,8 @@ import { join } from 'node:path';
 import type { RocksBatch, RocksDatabase, RocksIterator, RocksOp } from 'rocksdb';
 import { asBuffer } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
+import { BlobEngine } from './blob-engine.js';
+import { BlobFolder } from './blob-folder.js';
 import { Reserve, spaceOf, storeBytes } from './disk-space.js';
 import {
   bytesOf,
@@ -53,8 +55,14 @@ interface OpenOptions {
   readonly reserveShare?: number;
 }
 
+/** Opens the store of a node with its blob files. Rejects as `RocksEngine.open`. */
+export async function openEngine(dir: string, options?: OpenOptions): Promise<StorageEngine> {
+  return BlobEngine.open(await RocksEngine.open(dir, options));
+}
+
 /** StorageEngine on RocksDB or LevelDB (rocks-binding.ts), in `dir`; the high-water file stands beside the database. */
 export class RocksEngine implements StorageEngine {
+  readonly blobFiles: BlobFolder;
   #db: RocksDatabase;
   #damage: string | undefined;
   /** The search for the cause of a background error, once there was one. */
@@ -87,12 +95,18 @@ export class RocksEngine implements StorageEngine {
   #failure: Error | undefined;
   readonly #poll = setInterval(() => this.#checkBackground(), backgroundCheckMs).unref();
 
-  private constructor(db: RocksDatabase, dir: string, reserve: Reserve | undefined) {
+  private constructor(
+    db: RocksDatabase,
+    dir: string,
+    reserve: Reserve | undefined,
+    readOnlyFiles?: BlobFolder,
+  ) {
     this.#db = db;
     this.#reserve = reserve;
     this.#freeBatch = db._chainedBatch?.();
     this.#dir = dir;
     this.#highWaterFile = join(dir, 'high-water');
+    this.blobFiles = readOnlyFiles ?? new BlobFolder(join(dir, 'store'), this.#runBlobWrite);
   }
 
   /**
@@ -106,11 +120,28 @@ export class RocksEngine implements StorageEngine {
     const reserve = reserveShare === undefined ? undefined : new Reserve(dir, reserveShare);
     // Opening turns the write-ahead logs into a table.
     reserve?.releaseFor(2 * writeBufferBytes);
-    const { db, damage } = await openDatabase(dir, readOnly);
+    if (readOnly) return RocksEngine.#openToRead(dir);
+    const { db, damage } = await openDatabase(dir, false);
     const engine = new RocksEngine(db, dir, reserve);
     engine.#damage = damage;
     void reserve?.grow();
     return engine;
+  }
+
+  /** The writer may remove a blob file or add one while the keyspace is opened. So the files are opened before that, and after it. */
+  static async #openToRead(dir: string): Promise<RocksEngine> {
+    const blobFiles = new BlobFolder(join(dir, 'store'));
+    let engine: RocksEngine | undefined;
+    try {
+      // An error of the keyspace says more, and the second call meets this one again.
+      await blobFiles.openAll().catch(() => undefined);
+      engine = new RocksEngine((await openDatabase(dir, true)).db, dir, undefined, blobFiles);
+      await blobFiles.openAll();
+      return engine;
+    } catch (error) {
+      await (engine ?? blobFiles).close();
+      throw error;
+    }
   }
 
   /** A number that RocksDB reports about itself, e.g. `rocksdb.estimate-num-keys`; NaN if it doesn't know the name. */
@@ -162,6 +193,7 @@ export class RocksEngine implements StorageEngine {
     this.#freeBatch = this.#db._chainedBatch?.();
     [this.#damage, this.#diagnosis, this.#failure] = [undefined, undefined, undefined];
     this.#loaded = undefined;
+    this.blobFiles.reopen();
     this.#closed = false;
   }
 
@@ -210,13 +242,27 @@ export class RocksEngine implements StorageEngine {
 
   /** The binding has no flush, but a compaction begins with one if the write buffer has a key of its range. */
   #afterFlush(range: ScanRange, write: () => Promise<void>): Promise<void> {
+    return this.#asWrite(() =>
+      this.reclaim(range)
+        .then(() => this.#diagnoseIfFailed())
+        .then(write),
+    );
+  }
+
+  readonly #runBlobWrite = (bytes: number, write: () => Promise<void>): Promise<void> =>
+    this.#asWrite(async () => {
+      if (this.#closed) throw new Error('the store is closed');
+      this.#reserve?.releaseFor(bytes);
+      await write().catch((error: Error) => Promise.reject(this.#writeError(error)));
+    });
+
+  /** `close` waits for this work, and it fails if it hangs. */
+  #asWrite(work: () => Promise<void>): Promise<void> {
     return new Promise((resolve, reject) => {
       if (this.#failure !== undefined) throw this.#failure;
       this.#open += 1;
       this.#writes.add(reject);
-      void this.reclaim(range)
-        .then(() => this.#diagnoseIfFailed())
-        .then(write)
+      void work()
         .then(resolve, reject)
         .finally(() => {
           this.#writes.delete(reject);
@@ -370,6 +416,7 @@ export class RocksEngine implements StorageEngine {
         this.#idle = resolve;
       });
     }
+    await this.blobFiles.close();
     if (this.#highWater !== undefined) {
       // After an orderly stop the high-water proves the end of the log, also if the power goes.
       fsyncSync(this.#highWater);

@@ -10,15 +10,16 @@ import {
   stat,
   writeFile,
 } from 'node:fs/promises';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { KeychainError } from '../base/errors.js';
 import { releaseReserve, storeBytes } from './disk-space.js';
+import { blobFileNumber } from './engine.js';
 import { syncFile, syncFolder } from './open-database.js';
 import { writeError } from './rocks-status.js';
 
 /** Tries to copy the store between two changes that RocksDB makes in the background. */
 const triesMax = 20;
-/** The engine never changes these files: a second name for them takes no room. */
+/** The engine never changes these files, nor the blob files that it finds at its opening: a hard link to them takes no space. */
 const table = /\.(sst|ldb)$/;
 const recordFile = 'quarantine.json';
 /** Release 0.4.0 writes no record. It marks the copy of a damaged store with this empty file. */
@@ -145,7 +146,7 @@ async function copyStore(dir: string, kept: string): Promise<boolean> {
     for (const file of before.keys()) {
       const from = join(dir, file);
       const to = join(kept, file);
-      if (table.test(file)) await link(from, to);
+      if (table.test(file) || blobFileNumber(basename(file)) !== undefined) await link(from, to);
       else await copyOrLink(from, to);
     }
   } catch (error) {

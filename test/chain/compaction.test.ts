@@ -94,3 +94,33 @@ t.test('the rewrite of a large store waits until clients write little', async (t
   t.equal(await rewritesAfter(1e6), 1);
   t.equal(await rewritesAfter(0), 0, 'once');
 });
+
+t.test(
+  'blob files are collected when a third of them is garbage, also after a start',
+  async (t) => {
+    const failed = (error: unknown) => t.error(error);
+    const engine = Object.assign(new MemoryEngine(), { blobBytes: 14e9 });
+    const { log } = await openLog({ engine, fatal: failed });
+    log.reset({ generation: 1, index: 1 });
+    const state = startState(identityOf('b'), 1, timing, 0);
+    const versions = new VersionStore(log, { cacheBytes: 0 });
+    versions.index.bytes = 10e9;
+    versions.index.live.bytes = 10e9;
+    const collections = t.capture(log, 'collect');
+    const parts = { state, log, versions, stored: () => log.settled(), give() {}, failed };
+    const compaction = new Compaction({ ...parts, clock: systemClock }, compactionDefault);
+    const collectionsAfter = async (sweptBytes: number) => {
+      t.capture(versions, 'sweep', () => [sweptBytes]);
+      compaction.dropped();
+      compaction.look();
+      while (compaction.isRunning) await new Promise(setImmediate);
+      return collections().length;
+    };
+    t.equal(await collectionsAfter(0), 0);
+    t.equal(await collectionsAfter(1e9), 1);
+    t.equal(await collectionsAfter(1e9), 0);
+    state.space.diskRoomBytes = 0;
+    t.equal(await collectionsAfter(0), 1, 'a full disk gets all garbage back');
+    t.equal(await collectionsAfter(0), 0);
+  },
+);

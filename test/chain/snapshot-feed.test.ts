@@ -27,8 +27,9 @@ const at = { generation: 1, index: 8 };
 const epochRanges = [{ generation: 1, first: 1, last: 9 }];
 
 async function emptyStore() {
-  const { log } = await openLog({ engine: new MemoryEngine(), fatal: (error) => t.error(error) });
-  return { log, versions: new VersionStore(log, { cacheBytes: 0 }) };
+  const engine = new MemoryEngine();
+  const { log } = await openLog({ engine, fatal: (error) => t.error(error) });
+  return { engine, log, versions: new VersionStore(log, { cacheBytes: 0 }) };
 }
 
 type Store = Awaited<ReturnType<typeof emptyStore>>;
@@ -121,7 +122,7 @@ async function lose({ log }: Store) {
   await log.settled();
 }
 
-for (const level of [1, 2]) {
+for (const level of [1, 2, 3]) {
   t.test(`at level ${level} a snapshot has the state at the base`, async (t) => {
     const { base, chunks } = await snapshotOf(await sender(), level);
     const store = await installed(base, chunks);
@@ -166,6 +167,22 @@ t.test('the present program gets version records, and the sender gets none by ke
   t.equal(store.versions.misses, 0);
 });
 
+t.test(
+  'a version that is damaged on the link, or on the disk of the sender, is not stored',
+  async (t) => {
+    for (const level of [2, 3]) {
+      const { base, chunks } = await snapshotOf(await sender(), level);
+      const [first] = chunks as [SnapshotChunk];
+      t.equal(first.sealed, level === 3 || undefined);
+      const records = first.records.map(({ key, value }) => ({ key, value: value.with(2, 0) }));
+      await t.rejects(installed(base, chunks.with(0, { ...first, records })), /checksum/);
+      const store = await sender();
+      store.engine.flipByte(written('b', 5).key, 2);
+      await t.rejects(snapshotOf(store, level), { reason: 'CORRUPT', message: /a\/5\/b/ });
+    }
+  },
+);
+
 t.test('keys are counted in slices, and each key is looked up once', async (t) => {
   const store = await sender();
   const { index } = store.versions;
@@ -185,7 +202,7 @@ async function brokenOff(index: number, records: number) {
 }
 
 async function restFor({ log }: Store, index: number) {
-  return snapshotOf(await sender(index), 2, undefined, await readProgress(log));
+  return snapshotOf(await sender(index), 3, undefined, await readProgress(log));
 }
 
 t.test('a transfer resumes at a later state, and sends no kept value again', async (t) => {
@@ -209,7 +226,7 @@ t.test('a transfer resumes at a later state, and sends no kept value again', asy
 });
 
 t.test('a transfer does not resume at an earlier state', async (t) => {
-  t.same(await restFor(await brokenOff(8, 2), 6), await snapshotOf(await sender(6), 2));
+  t.same(await restFor(await brokenOff(8, 2), 6), await snapshotOf(await sender(6), 3));
 });
 
 t.test('a kept record that is lost or differs ends the transfer', async (t) => {

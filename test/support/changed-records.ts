@@ -1,6 +1,6 @@
 import { KeyValue } from '../../src/gen/mvccpb/kv.js';
 import { seal, unseal } from '../../src/log/record.js';
-import { RocksEngine } from '../../src/log/rocks-engine.js';
+import { openEngine } from '../../src/log/rocks-engine.js';
 import { newestRecordOf } from '../log-tools/support.js';
 
 export type Change = (record: Uint8Array, stored: Uint8Array) => Uint8Array;
@@ -16,7 +16,7 @@ export const flip: Change = (_, stored) => stored.map((byte, i) => (i === 3 ? by
 /** Changes what is stored under a key at a node that doesn't run. */
 export async function change(dataDir: string, key: string, by: Change): Promise<void> {
   const record = await newestRecordOf(dataDir, key);
-  const engine = await RocksEngine.open(dataDir);
+  const engine = await openEngine(dataDir);
   const value = by(record, (await engine.get(record)) ?? new Uint8Array(0));
   await engine.write([{ type: 'put', key: record, value }], { sync: true });
   await engine.close();

@@ -39,7 +39,7 @@ import {
   refuseLostBatch,
 } from '../../src/log/open-log.js';
 import { getChecked, nameOf, unseal } from '../../src/log/record.js';
-import { RocksEngine } from '../../src/log/rocks-engine.js';
+import { openEngine } from '../../src/log/rocks-engine.js';
 import { type QuarantineRecord, readQuarantineRecord } from '../../src/log/set-aside.js';
 import { decodeStoredBlock } from '../../src/log/stored-block.js';
 
@@ -386,7 +386,7 @@ async function openStill(
     const highWater = decodeHighWater(
       await readFile(join(dir, 'high-water')).catch(() => undefined),
     );
-    const engine = await RocksEngine.open(dir, { readOnly: true }).catch((error: unknown) => {
+    const engine = await openEngine(dir, { readOnly: true }).catch((error: unknown) => {
       if (tries >= triesMax) throw error;
       return undefined;
     });

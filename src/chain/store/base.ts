@@ -9,6 +9,7 @@ import {
 import { del, put, type ScanRange, type StoredRecord, type WriteOp } from '../../log/engine.js';
 import { type EventLog, origin, sameEntry } from '../../log/event-log.js';
 import { baseKey, chunkKey, metaKey } from '../../log/keys.js';
+import { checksumIn } from '../../log/record.js';
 import { emptyRevision } from '../ledger/fold.js';
 
 /*
@@ -91,8 +92,9 @@ export function chunkOf(
   sequence: number,
   last: boolean,
   records: readonly SnapshotRecord[],
+  sealed?: true,
 ): SnapshotChunk {
-  return { at, sequence, last, records, checksum: checksumOf(records) };
+  return { at, sequence, last, records, checksum: checksumOf({ records, sealed }), sealed };
 }
 
 /** The entry through which a base replaces the log; `origin` if there is no base. */
@@ -127,7 +129,7 @@ export async function* checkedRecords(
 export function faultOf(chunk: SnapshotChunk, at: EntryId, sequence: number): string | undefined {
   const isIt = chunk.at !== undefined && sameEntry(chunk.at, at) && chunk.sequence === sequence;
   if (!isIt) return `chunk ${chunk.sequence} stands where chunk ${sequence} belongs`;
-  if (checksumOf(chunk.records) === chunk.checksum) return undefined;
+  if (checksumOf(chunk) === chunk.checksum) return undefined;
   return `chunk ${sequence}: its checksum doesn't match`;
 }
 
@@ -135,18 +137,18 @@ function corrupt(base: SnapshotBase, what: string): KeychainError {
   return new KeychainError('CORRUPT', `the base at entry ${entryOf(base).index}: ${what}`);
 }
 
-function checksumOf(records: readonly SnapshotRecord[]): number {
+function checksumOf({ records, sealed }: Pick<SnapshotChunk, 'records' | 'sealed'>): number {
   let sum = 0;
   for (const { key, value } of records) {
     sum = crc32(key, sum);
     // zlib returns 0 for an empty input and ignores the sum so far.
-    if (value.byteLength > 0) sum = crc32(value, sum);
+    if (value.byteLength > 0) sum = crc32(sealed ? checksumIn(value) : value, sum);
   }
   return sum;
 }
 
 /**
- * Deletes the records of a range, damaged ones too, one page in a batch. Returns their bytes.
+ * Deletes the records of a range, damaged ones too, one page in a batch. Returns their bytes in the keyspace.
  * @param isStill asked before each batch; false ends the deletion
  */
 export async function deleteRecords(
@@ -155,7 +157,7 @@ export async function deleteRecords(
   isStill: () => boolean | Promise<boolean> = () => true,
 ): Promise<number> {
   let bytes = 0;
-  for await (const page of log.sealedPages(range)) {
+  for await (const page of log.sealedPages({ ...range, ignoresValues: true })) {
     if (!(await isStill())) break;
     for (const [key, value] of page) bytes += key.length + value.length;
     const ops = page.map(([key]) => del(key));

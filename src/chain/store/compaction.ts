@@ -37,8 +37,8 @@ import { holdMs, type VersionStore } from './version-store.js';
  * 2. The core drops the log before the new base, once no follower needs it.
  * 3. The dropped blocks are deleted, and so are the versions that only states before the log show.
  * 4. A large index is saved when a third of it differs from the saved one.
- * 5. When the deleted records are a large part of the store, RocksDB rewrites its tables without them. This waits while clients write
- *    much: RocksDB's own merges then free the space.
+ * 5. When the deleted records are a large part of the store, the blob files are collected, and RocksDB rewrites its tables. The rewrite
+ *    waits while clients write much: RocksDB's own merges then free the space.
  */
 
 export interface CompactionOptions {
@@ -101,6 +101,8 @@ export class Compaction {
   #hasDropped = true;
   /** Bytes of deleted records that may still be in RocksDB's tables. */
   #deletedBytes = 0;
+  /** Bytes of deleted versions that may still be in blob files. */
+  #sweptBytes: number;
   /** The ledger's bytes at a monotonic time, and their rate before it. */
   #written = { at: -Infinity, bytes: 0, perMs: 0 };
   /** Callers of `reclaim` that wait: the work goes on without rests. */
@@ -114,6 +116,9 @@ export class Compaction {
     this.#pace = new Pace(parts.clock, options.share);
     this.#ledger = parts.state.ledger;
     this.#countedFrom = this.#ledger.watermark.index;
+    // An earlier process has swept at least this much.
+    const usedBytes = parts.versions.index.bytes + this.#ledger.stagedBytes;
+    this.#sweptBytes = Math.max(0, parts.log.blobBytes - usedBytes);
   }
 
   /** A base is being made, or records are being deleted. */
@@ -135,7 +140,8 @@ export class Compaction {
       return;
     }
     const isDue = this.#isBaseDue();
-    if (isDue || this.#hasDropped || this.#isSaveDue() || this.#isRewriteDue())
+    const mayFree = this.#isCollectionDue() || this.#isRewriteDue();
+    if (isDue || this.#hasDropped || this.#isSaveDue() || mayFree)
       this.#start({ isDue, isAll: false }).catch(failed);
   }
 
@@ -182,9 +188,20 @@ export class Compaction {
   #isRewriteDue(): boolean {
     const { state, versions } = this.#parts;
     const { bytes } = versions.index;
-    const isMuch = this.#deletedBytes >= bytes / 2 && isWorthBase(state, this.#deletedBytes, 0);
     const besideBytes = (this.#written.perMs * bytes) / rewrittenBytesPerMs;
-    return isMuch && besideBytes <= besideRewriteBytesMax && canRewrite(state, bytes);
+    const isCalm = besideBytes <= besideRewriteBytesMax;
+    return this.#isMuch(this.#deletedBytes) && isCalm && canRewrite(state, bytes);
+  }
+
+  #isCollectionDue(): boolean {
+    const { state, log } = this.#parts;
+    if (log.blobBytes === 0 || this.#sweptBytes === 0 || state.incomplete) return false;
+    return isTight(state) || this.#isMuch(this.#sweptBytes);
+  }
+
+  #isMuch(deletedBytes: number): boolean {
+    const { state, versions } = this.#parts;
+    return deletedBytes >= versions.index.bytes / 2 && isWorthBase(state, deletedBytes, 0);
   }
 
   #isSaveDue(): boolean {
@@ -242,10 +259,17 @@ export class Compaction {
     if (isDue && !this.#isOver) await this.#moveBase(isAll);
     if (this.#hasDropped && !this.#isOver) await this.#deleteDropped();
     if (!this.#hasDropped && !this.#isOver && this.#isSaveDue()) await this.#saveIndex();
+    if (!this.#isOver && (isAll || this.#isCollectionDue()))
+      await this.#collect(isAll || isTight(state));
     const rewrites = isAll ? canRewrite(state, versions.index.bytes) : this.#isRewriteDue();
     if (this.#isOver || !rewrites) return;
     this.#deletedBytes = 0;
     await log.reclaim(rangeOfPrefix(versionPrefix, blockPrefix));
+  }
+
+  async #collect(isAll: boolean): Promise<void> {
+    await this.#parts.log.collect({ isAll, goesOn: () => this.#goesOn() });
+    this.#sweptBytes = 0;
   }
 
   /** The run may write nothing more: the incarnation ends, or a snapshot replaces the content of the store. */
@@ -343,6 +367,7 @@ export class Compaction {
     if (this.#isOver) return;
     for await (const bytes of versions.sweep(start.index)) {
       this.#deletedBytes += bytes;
+      this.#sweptBytes += bytes;
       if (!(await this.#goesOn())) return;
     }
   }

@@ -20,6 +20,7 @@ import {
   usersKey,
   versionPrefix,
 } from '../../log/keys.js';
+import { unseal } from '../../log/record.js';
 import type { ChainInput } from '../protocol/inputs.js';
 import {
   chunkBytesMax,
@@ -106,11 +107,15 @@ export class Installer {
     forget();
     versions.clear();
     const gte = transferred === undefined ? versionPrefix : afterKey(transferred.through);
-    const stateRanges = [{ gte, lt: endOfPrefix(versionPrefix) }, ...otherRanges];
-    for (const range of stateRanges) {
+    const versionRange = { gte, lt: endOfPrefix(versionPrefix) };
+    const goesOn = (): boolean => this.#isNow(dial);
+    for (const range of [versionRange, ...otherRanges]) {
       this.#then(dial, async (install) => {
+        if ((await deleteRecords(log, range, goesOn)) === 0) return;
         // The engine would merge each new table with the old ones, one at a time.
-        if ((await deleteRecords(log, range, () => this.#isNow(dial))) > 0) install.isBulk = false;
+        install.isBulk = false;
+        // A transfer that waited for this would look stuck. If the disk fails, its next write does, too.
+        if (range === versionRange) log.collect({ isAll: false, goesOn }).catch(() => undefined);
       });
     }
   }
@@ -135,7 +140,9 @@ export class Installer {
       }
       // Only version records come in the order of the disk.
       install.isBulk &&= added.every(isVersion);
-      const ops = added.map((record) => this.#take(install, record));
+      const ops = added.map((record) =>
+        chunk.sealed ? this.#takeSealed(record) : this.#take(install, record),
+      );
       const last = added.findLast(isVersion);
       if (last !== undefined) {
         const { bytes } = versions.index;
@@ -168,11 +175,21 @@ export class Installer {
     }
     const found = objectIn(record);
     const stored = found === undefined ? put(record.key, record.value) : putObject(...found);
-    if (isVersion(stored)) {
-      const { name, entry } = parseVersionKey(stored.key);
-      this.#parts.versions.add(name, entry, stored.value);
-    } else records.push(record);
+    if (isVersion(stored)) this.#index(stored);
+    else records.push(record);
     return stored;
+  }
+
+  #takeSealed({ key, value: sealed }: SnapshotRecord): Put {
+    if (!isVersion({ key })) throw new KeychainError('CORRUPT', 'a sealed record is no version');
+    const stored: Put = { type: 'put', key, value: unseal(key, sealed), sealed };
+    this.#index(stored);
+    return stored;
+  }
+
+  #index({ key, value }: Put): void {
+    const { name, entry } = parseVersionKey(key);
+    this.#parts.versions.add(name, entry, value);
   }
 
   /** The last step: the store is whole, and its log goes on after the snapshot. */
@@ -234,6 +251,6 @@ export class Installer {
   }
 }
 
-function isVersion({ key }: SnapshotRecord): boolean {
+function isVersion({ key }: Pick<SnapshotRecord, 'key'>): boolean {
   return key[0] === versionPrefix[0];
 }

@@ -5,7 +5,7 @@ import { type SnapshotRecord, TransferProgress } from '../../gen/keychaindb/v1/l
 import { del, put, type WriteOp } from '../../log/engine.js';
 import type { EventLog } from '../../log/event-log.js';
 import { afterKey, metaKey, versionPrefix } from '../../log/keys.js';
-import { checksumFor, checksumIn, nameOf, unseal } from '../../log/record.js';
+import { checksumIn, nameOf, unseal } from '../../log/record.js';
 import { deleteRecords, type Records } from './base.js';
 
 /*
@@ -15,7 +15,7 @@ import { deleteRecords, type Records } from './base.js';
  */
 
 const progressKey = metaKey('transferred');
-/** If less of the kept part is used, the engine rewrites its tables. */
+/** If less of the kept part is used, the engine rewrites its files. */
 const usedShareMin = 3 / 4;
 
 export function recordProgress(progress: TransferProgress | undefined): WriteOp {
@@ -33,8 +33,9 @@ export function isKept({ key }: SnapshotRecord, kept: TransferProgress | undefin
   return kept !== undefined && Buffer.compare(key, kept.through) <= 0;
 }
 
+/** Takes a record with its checksum. */
 export function referenceTo({ key, value }: SnapshotRecord): SnapshotRecord {
-  return { key, value: checksumFor(key, value) };
+  return { key, value: checksumIn(value) };
 }
 
 /** Walks once over the kept records, in the order of their keys. */
@@ -84,5 +85,6 @@ export class KeptPart {
     if (usedBytes >= usedShareMin * this.progress.bytes || !this.#goesOn()) return;
     // A transfer that waited for this would look stuck. If the disk fails, its next write does, too.
     this.#log.reclaim({ gte: versionPrefix, lt }).catch(() => undefined);
+    this.#log.collect({ isAll: false, goesOn: this.#goesOn }).catch(() => undefined);
   }
 }

@@ -87,7 +87,9 @@ export function putVersions(block: LogBlock): readonly WriteOp[] {
 /** Stores an object that came without its entry: from a snapshot, a backup or an older store. */
 export function putObject(key: Uint8Array, object: KeyValue): Put {
   const { modRevision, index = modRevision } = object;
-  return put(versionKey(index, key, false), encodeVersion(key, modRevision, object));
+  const name = versionKey(index, key, false);
+  const { bytes, sealed } = encodeSealed(name, WireKeyValue, wireOf(key, modRevision, object));
+  return { type: 'put', key: name, value: bytes, sealed };
 }
 
 /** A whole object under its key, as the hash of a state and legacy.ts take it. */

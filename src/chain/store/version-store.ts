@@ -192,6 +192,7 @@ export class VersionStore {
     if (this.#pastDamage !== undefined) return 0;
     const [saved, { size }] = [this.#valid, this.index.rows];
     if (saved === undefined) return size;
+    // A start reads the record of each added version, and skips each swept one.
     const added = size - (saved.versions - this.#swept);
     return added + this.#swept;
   }

@@ -9,8 +9,8 @@ import type {
   TransferProgress,
 } from '../../gen/keychaindb/v1/log.js';
 import { type EventLog, refuseDropped } from '../../log/event-log.js';
-import { afterKey, parseVersionKey, versionsBetween } from '../../log/keys.js';
-import { unseal } from '../../log/record.js';
+import { afterKey, parseVersionKey, versionPrefix, versionsBetween } from '../../log/keys.js';
+import { unseal, valueIn } from '../../log/record.js';
 import { cutAfter } from '../ledger/epoch-ranges.js';
 import { chunkOf, entryOf, inChunks, readWholeBase, revisionOfBase } from '../store/base.js';
 import { isKept, referenceTo } from '../store/kept-part.js';
@@ -21,6 +21,8 @@ import type { Forwarder } from './forwarder.js';
 
 /** From this level of records on, every follower takes version records. */
 const versionsLevel = 2;
+/** From this level on, these records travel with their checksums, and the follower stores them as they come. */
+const sealedLevel = 3;
 /** Chunks that one scan reads. No iterator waits for the follower: it would keep deleted tables on the disk. */
 const scannedChunks = 16;
 /** Each record has two buffers of its own. The garbage collector pauses for long if many of them survive. */
@@ -93,8 +95,13 @@ export class SnapshotFeed {
     const keys = (hasVersions ? versionsAt : objectsAt)(this.#source, snapshot);
     let sequence = 0;
     for await (const records of this.#paced(keys, others)) {
-      const sent = records.map((record) => (isKept(record, kept) ? referenceTo(record) : record));
-      await forwarder.chunk(chunkOf(at, sequence, records === others.at(-1), sent));
+      const areVersions = records[0]?.key[0] === versionPrefix[0];
+      const sealed = areVersions && level >= sealedLevel ? true : undefined;
+      const sent = records.map((record) => {
+        if (isKept(record, kept)) return referenceTo(record);
+        return areVersions && !sealed ? { key: record.key, value: valueIn(record.value) } : record;
+      });
+      await forwarder.chunk(chunkOf(at, sequence, records === others.at(-1), sent, sealed));
       sequence += 1;
     }
     await forwarder.ackedThrough(at.index);
@@ -137,7 +144,7 @@ export class SnapshotFeed {
   }
 }
 
-/** The version records of the state at a base, in the order in which they lie on the disk. */
+/** The version records of the state at a base, checked and with their checksums, in the order in which they lie on the disk. */
 async function* versionsAt(
   { log, versions, chunkBytes }: SnapshotSource,
   base: SnapshotBase,
@@ -157,8 +164,10 @@ async function* versionsAt(
         bytes += sealed.length;
         if (isDeletion || isRange) continue;
         const shown = shownEntries.get(name) ?? index.rows.entry.of(index.find(name, revision));
-        if (shown === entry) records.push({ key, value: unseal(key, sealed) });
-        else shownEntries.set(name, shown);
+        if (shown === entry) {
+          unseal(key, sealed);
+          records.push({ key, value: sealed });
+        } else shownEntries.set(name, shown);
       }
       gte = afterKey(page.at(-1)?.[0] ?? gte);
       hasMore = bytes >= scannedChunks * chunkBytes || records.length >= scannedRecords;

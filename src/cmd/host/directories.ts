@@ -13,7 +13,7 @@ import {
 import { storeBytes } from '../../log/disk-space.js';
 import { watchFolder } from '../../log/folder-watch.js';
 import { markToEmpty, markToRestore } from '../../log/open-database.js';
-import { RocksEngine } from '../../log/rocks-engine.js';
+import { openEngine, RocksEngine } from '../../log/rocks-engine.js';
 import { copiesIn, deleteCopy, setAside } from '../../log/set-aside.js';
 import { isBlankStore } from '../../server/admission.js';
 import type { Directories } from '../../server/host.js';
@@ -24,8 +24,15 @@ export const directories: Directories & Disposal = {
   open: async (kind, dir, id, keepsId) => {
     await makeFolder(dir);
     const reserveShare = kind === 'node' ? 15 / 16 : 1 / 16;
-    const openEngine = (): Promise<RocksEngine> => RocksEngine.open(dir, { reserveShare });
-    return DataFolder.open({ dir, kind, id, keepsId, random: systemRandom, openEngine });
+    const open = kind === 'node' ? openEngine : RocksEngine.open;
+    return DataFolder.open({
+      dir,
+      kind,
+      id,
+      keepsId,
+      random: systemRandom,
+      openEngine: () => open(dir, { reserveShare }),
+    });
   },
   hasStore,
   ownerOf,

@@ -153,6 +153,7 @@ export class NodeRole {
     return describeNode({
       state: this.#current?.state,
       engine,
+      versionBytes: this.#current?.versions.index.bytes,
       storeBytes,
       now: clock.monotonic(),
     });

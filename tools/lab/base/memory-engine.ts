@@ -1,6 +1,9 @@
-import { fromMapKey, toMapKey } from '../../../src/base/bytes.js';
+import assert from 'node:assert/strict';
+import { fromMapKey, noBytes, toMapKey } from '../../../src/base/bytes.js';
 import { type Clock, pause } from '../../../src/base/clock.js';
+import { referenceIn } from '../../../src/log/blob-reference.js';
 import {
+  type BlobFiles,
   bytesOf,
   type DiskSpace,
   type Page,
@@ -70,6 +73,28 @@ export class MemoryEngine implements StorageEngine {
   /** What the keys of the write that is to be lost held before it, unless a later write has changed them. */
   #beforeLost: Map<string, Uint8Array | undefined> | 'next' | undefined;
   #last: Promise<void> = Promise.resolve();
+  /** The blob files, and what a power cut would leave of them. A change replaces the bytes of a file, so copies can share them. */
+  #files = new Map<number, Uint8Array>();
+  #durableFiles = new Map<number, Uint8Array>();
+
+  /** By this process and the earlier ones. */
+  removedFiles = 0;
+
+  readonly blobFiles: BlobFiles = {
+    list: () => this.#unlessCrashed(() => [...this.#files.keys()]),
+    sizeOf: (file) => this.#unlessCrashed(() => this.#files.get(file)?.length ?? 0),
+    // The file as it is after the delay: it may have been removed meanwhile.
+    read: async (file, offset, length) => {
+      await this.#readDelay();
+      const bytes = this.#files.get(file) ?? noBytes;
+      return this.#unlessCrashed(() => bytes.subarray(offset, offset + length));
+    },
+    append: (file, offset, values) => this.#append(file, offset, values),
+    remove: (file) =>
+      this.#unlessCrashed(() => {
+        this.removedFiles += Number(this.#files.delete(file));
+      }),
+  };
 
   constructor(options: MemoryEngineOptions = {}, content?: ReadonlyMap<string, Uint8Array>) {
     this.#options = options;
@@ -83,9 +108,33 @@ export class MemoryEngine implements StorageEngine {
   async get(key: Uint8Array): Promise<Uint8Array | undefined> {
     // The value as it was at the call.
     const found = await this.#unlessCrashed(() => this.#values.get(toMapKey(key)));
-    const milliseconds = this.#options.readMs?.() ?? 0;
-    if (milliseconds > 0) await this.#delay(milliseconds);
+    const delay = this.#readDelay();
+    if (delay !== undefined) await delay;
     return this.#unlessCrashed(() => found);
+  }
+
+  #readDelay(): Promise<void> | undefined {
+    const milliseconds = this.#options.readMs?.() ?? 0;
+    return milliseconds > 0 ? this.#delay(milliseconds) : undefined;
+  }
+
+  async #append(file: number, offset: number, values: readonly Uint8Array[]): Promise<void> {
+    if (this.#crashed) return never();
+    const before = this.#files.get(file) ?? noBytes;
+    assert.equal(offset, before.length, 'a blob file grows at its end');
+    const after = Buffer.concat([before, ...values]);
+    const refusal = this.#options.volume?.refusalOf(after.length - offset);
+    if (refusal !== undefined) return this.#refuse(refusal);
+    this.#files.set(file, after);
+    await this.#delay((this.#options.syncMs?.() ?? 0) + this.#extraSyncMs);
+    if (this.#crashed) return never();
+    if (this.#failure !== undefined) throw this.#failure;
+    if (this.#lies) return;
+    // The sync of a new file also makes removals durable.
+    for (const old of offset === 0 ? this.#durableFiles.keys() : []) {
+      if (!this.#files.has(old)) this.#durableFiles.delete(old);
+    }
+    this.#durableFiles.set(file, after);
   }
 
   write(ops: readonly WriteOp[], { sync }: { readonly sync: boolean }): Promise<void> {
@@ -157,12 +206,19 @@ export class MemoryEngine implements StorageEngine {
     this.#highWater = undefined;
     this.#durableHighWater = undefined;
     await this.#write([...deletions, ...keep], true);
+    this.#files.clear();
+    this.#durableFiles.clear();
     volume?.storeEmptied();
   }
 
   async close(): Promise<void> {
     await this.#last;
+    this.#makeAllDurable();
+  }
+
+  #makeAllDurable(): void {
     this.#makeDurable(this.#madeDurable + this.#unsynced.length);
+    this.#durableFiles = new Map(this.#files);
   }
 
   readHighWater(): Promise<Uint8Array | undefined> {
@@ -186,6 +242,9 @@ export class MemoryEngine implements StorageEngine {
     next.#highWater = options.power ? this.#durableHighWater : this.#highWater;
     next.#durableHighWater = next.#highWater;
     next.#extraSyncMs = this.#extraSyncMs;
+    next.#files = new Map(options.power ? this.#durableFiles : this.#files);
+    next.#durableFiles = new Map(next.#files);
+    next.removedFiles = this.removedFiles;
     return next;
   }
 
@@ -194,6 +253,8 @@ export class MemoryEngine implements StorageEngine {
     const copy = new MemoryEngine(options, this.#values);
     copy.#highWater = this.#highWater;
     copy.#durableHighWater = this.#highWater;
+    copy.#files = new Map(this.#files);
+    copy.#durableFiles = new Map(this.#files);
     return copy;
   }
 
@@ -206,9 +267,11 @@ export class MemoryEngine implements StorageEngine {
     return this.#options.volume?.space();
   }
 
-  /** Of all records. */
+  /** Of all records and blob files. */
   get bytes(): number {
-    return this.#bytes;
+    let bytes = this.#bytes;
+    for (const { length } of this.#files.values()) bytes += length;
+    return bytes;
   }
 
   /** From now on every synced write rejects. */
@@ -225,7 +288,7 @@ export class MemoryEngine implements StorageEngine {
   /** True: from now on the disk reports syncs that it doesn't make. False: it syncs again, and all that it owes is on the disk. */
   ignoreSyncs(lies: boolean): void {
     this.#lies = lies;
-    if (!lies) this.#makeDurable(this.#madeDurable + this.#unsynced.length);
+    if (!lies) this.#makeAllDurable();
   }
 
   get isLying(): boolean {
@@ -251,15 +314,29 @@ export class MemoryEngine implements StorageEngine {
     return true;
   }
 
-  /** Damage that no checksum sees: another value, synced. */
+  /** Damage that no checksum sees: another value, synced. A value in a blob file changes there, if it keeps its size. */
   replace(key: Uint8Array, value: Uint8Array): void {
+    const reference = referenceIn(key, this.#values.get(toMapKey(key)) ?? noBytes);
+    const file = reference && this.#files.get(reference.file);
+    if (file !== undefined && reference?.length === value.length) {
+      const changed = Buffer.from(file);
+      changed.set(value, reference.offset);
+      for (const files of [this.#files, this.#durableFiles]) files.set(reference.file, changed);
+    } else this.#set(key, value);
+  }
+
+  #set(key: Uint8Array, value: Uint8Array): void {
     this.#apply({ key: toMapKey(key), value });
     this.#durable.set(toMapKey(key), value);
   }
 
   /** The present value, synced or not. */
   peek(key: Uint8Array): Uint8Array | undefined {
-    return this.#values.get(toMapKey(key));
+    const stored = this.#values.get(toMapKey(key));
+    const reference = stored && referenceIn(key, stored);
+    if (reference === undefined) return stored;
+    const { file, offset, length } = reference;
+    return this.#files.get(file)?.subarray(offset, offset + length);
   }
 
   /** Chooses the next batch of a log as the write that `withoutLostWrite` leaves out. */
@@ -280,7 +357,7 @@ export class MemoryEngine implements StorageEngine {
     const next = this.crash({ power: false });
     for (const [key, value] of this.#beforeLost instanceof Map ? this.#beforeLost : []) {
       if (value === undefined) next.lose(fromMapKey(key));
-      else next.replace(fromMapKey(key), value);
+      else next.#set(fromMapKey(key), value);
     }
     return next;
   }

@@ -7,7 +7,7 @@ export type DamageKind = (typeof damageKinds)[number];
 
 const pageBytes = 4_096;
 /** Files of either product that hold records. They are drawn more often than options, locks and the like. */
-const holdsRecords = /(\.(log|sst|ldb|wal|snap)|MANIFEST-\d+|\/db)$/;
+const holdsRecords = /(\.(log|sst|ldb|wal|snap)|(MANIFEST|values)-\d+|\/db)$/;
 
 /** Damages one file below a directory, and says how. Copies that were set aside are not drawn. */
 export function damageFile(dir: string, kind: DamageKind, random: SeededRandom): string {

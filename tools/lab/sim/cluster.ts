@@ -127,13 +127,14 @@ export class SimCluster {
   /** One more machine, by default a server. It is not started. */
   add(id = `s${this.machines.length + 1}`, options: Partial<MachineOptions> = {}): Machine {
     const { schedule, random } = this;
-    const { ignoreSync } = this.#options;
+    const { ignoreSync, hasBlobs } = this.#options;
     const machine = new Machine({
       id,
       kinds: serverRoles,
       schedule,
       random,
       ignoreSync,
+      hasBlobs,
       ...options,
     });
     this.machines.push(machine);

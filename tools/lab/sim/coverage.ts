@@ -51,6 +51,7 @@ export const mustMeet = [
   'synced by a snapshot',
   'snapshot broken off',
   'snapshot resumed',
+  'blob file collected',
   'started from a saved index',
   'states compared',
   'states compared amid writes',

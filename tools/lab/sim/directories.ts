@@ -1,11 +1,16 @@
 import { basename, dirname } from 'node:path';
+import { BlobEngine, type BlobOptions } from '../../../src/log/blob-engine.js';
 import { DataFolder, type Disposal, readIdentity } from '../../../src/log/data-folder.js';
+import type { StorageEngine } from '../../../src/log/engine.js';
 import { isBlankStore } from '../../../src/server/admission.js';
 import type { Directories } from '../../../src/server/host.js';
 import { MemoryEngine } from '../base/memory-engine.js';
 import { FileSystem } from './file-system.js';
 import type { Machine, Place, PlaceKind } from './machine.js';
 import type { SimProcess } from './process.js';
+
+/** Most versions go to blob files, and a file has a few of them. */
+const tinyBlobs: BlobOptions = { valueBytesMin: 20, batchBytesMin: 0, fileBytes: 200 };
 
 /** The disk of a machine as one of its processes sees it. A server has the directories `ID/coordinator` and `ID/node`. */
 export function directoriesOf(machine: Machine, process: SimProcess): Directories & Disposal {
@@ -20,7 +25,11 @@ export function directoriesOf(machine: Machine, process: SimProcess): Directorie
     open: (kind, dir, id, keepsId) => {
       const place = machine.role(kind);
       const engine = place.disk ?? machine.newStore(place);
-      return DataFolder.open({ dir, kind, id, keepsId, random, openEngine: async () => engine });
+      const openEngine = async (): Promise<StorageEngine> =>
+        kind === 'node'
+          ? BlobEngine.open(engine, machine.hasBlobs ? tinyBlobs : undefined)
+          : engine;
+      return DataFolder.open({ dir, kind, id, keepsId, random, openEngine });
     },
     hasStore: async (dir) => (await readIdentity(copyOf(dir))) !== undefined,
     ownerOf: async () => undefined,

@@ -56,6 +56,8 @@ export interface ClusterOptions {
   readonly isTraced?: boolean;
   /** Values are large, and a process has memory for one response at a time. */
   readonly hasTinyBudget?: boolean;
+  /** Nodes keep small values in blob files, too. */
+  readonly hasBlobs?: boolean;
   /** By default 8 KiB. */
   readonly valueBytesMax?: number;
 }

@@ -25,6 +25,8 @@ export interface MachineOptions {
   readonly zone?: string | undefined;
   /** The store of its node reports syncs that it doesn't do. */
   readonly ignoreSync?: boolean | undefined;
+  /** Its node keeps small values in blob files, too. */
+  readonly hasBlobs?: boolean | undefined;
 }
 
 /** A disk holds one store for each role. While it is mounted, the places of its machine have them. */
@@ -82,6 +84,10 @@ export class Machine {
 
   get isServer(): boolean {
     return this.roles.length > 1;
+  }
+
+  get hasBlobs(): boolean {
+    return this.#options.hasBlobs === true;
   }
 
   get isUp(): boolean {

@@ -14,7 +14,13 @@ export interface Plan
   extends Load,
     Pick<
       ClusterOptions,
-      'compaction' | 'minCopies' | 'isMixed' | 'isTraced' | 'hasTinyBudget' | 'sessionSilenceMs'
+      | 'compaction'
+      | 'minCopies'
+      | 'isMixed'
+      | 'isTraced'
+      | 'hasTinyBudget'
+      | 'hasBlobs'
+      | 'sessionSilenceMs'
     > {
   readonly seed: number;
   readonly topology: Topology;
@@ -71,6 +77,7 @@ export function mixedPlanOf(seed: number, faultsMs: number): Plan {
     // One run in four: tracing writes to the disk as well.
     isTraced: seed % 4 === 3,
     hasTinyBudget: seed % 7 === 5,
+    hasBlobs: seed % 3 === 2,
     // In one run in four nodes forget clients that may still try again: these must be refused, and nothing runs twice.
     sessionSilenceMs: seed % 4 === 1 ? 1_000 : undefined,
   };

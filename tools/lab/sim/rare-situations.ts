@@ -58,6 +58,7 @@ const recipes: Partial<Record<Met, Recipe>> = {
   'spare taken in': { kinds: ['operator keeps spares'] },
   'recover refused': { ...roles, kinds: ['operator recovers'], everyMs: 3_000 },
   'snapshot resumed': { ...shortLog, keys: 6, kinds: ['snapshot breaks', 'folder lost'] },
+  'blob file collected': { ...shortLog, hasBlobs: true, kinds: ['crash node', 'folder lost'] },
   'snapshot broken off': { ...shortLog, keys: 6, kinds: ['snapshot breaks', 'folder lost'] },
   'states compared': compared,
   'states compared amid writes': { ...compared, ...contention },

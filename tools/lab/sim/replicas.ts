@@ -1,6 +1,7 @@
 import { servingOf, sparesOf } from '../../../src/chain/protocol/views.js';
 import { decodeRegistry } from '../../../src/coordinator/registry/registry-state.js';
 import { replayEntries } from '../../../src/coordinator/registry-machine.js';
+import { BlobEngine } from '../../../src/log/blob-engine.js';
 import { readIdentity } from '../../../src/log/data-folder.js';
 import type { EventLog } from '../../../src/log/event-log.js';
 import { decodeHighWater } from '../../../src/log/high-water.js';
@@ -48,6 +49,7 @@ async function verifyDisks(cluster: SimCluster): Promise<void> {
   const places = [...cluster.of('node'), ...cluster.of('coordinator')];
   const left = places.flatMap((place) => {
     const { id, disk, hurt, rotten } = place;
+    if ((disk?.removedFiles ?? 0) > 0) cluster.coverage.count('blob file collected');
     // A spare that stays dead keeps the wrong value that the simulator has written on its disk.
     const isAltered = cluster.isDown(place) && holdsAltered(cluster, place);
     const isWhole = hurt === undefined && rotten !== true && !isAltered;
@@ -56,7 +58,8 @@ async function verifyDisks(cluster: SimCluster): Promise<void> {
   for (const { id, disk } of [...left, ...cluster.remains]) {
     // The process ended before it had written its identity.
     if ((await readIdentity(disk)) === undefined) continue;
-    const folder = await LogFolder.over(id, disk, decodeHighWater(await disk.readHighWater()));
+    const highWater = decodeHighWater(await disk.readHighWater());
+    const folder = await LogFolder.over(id, await BlobEngine.open(disk), highWater);
     const kept = new KeptOutput();
     const flags = { output: 'table', skipDamaged: true } as const;
     const code = await kept.run((io) => verifyFolder(folder, flags, io));
@@ -96,7 +99,7 @@ async function copyOfLog(place: Place): Promise<EventLog | undefined> {
   const copy = place.disk?.copy();
   if (copy === undefined) return undefined;
   const { log, damage } = await openLog({
-    engine: copy,
+    engine: await BlobEngine.open(copy),
     fatal: (error) => {
       throw error;
     },

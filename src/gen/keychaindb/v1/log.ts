@@ -391,6 +391,8 @@ export interface SnapshotChunk {
   readonly records: readonly SnapshotRecord[];
   /** CRC-32 of keys and values, in order. */
   readonly checksum: number;
+  /** From record level 3 on: each value is a version record that ends in its own checksum, and `checksum` covers only these 4 bytes of it. */
+  readonly sealed?: boolean | undefined;
 }
 
 /** As it stands in the store: a version or an object, a lease, a key of a lease, a session or an outcome. */
@@ -3311,7 +3313,7 @@ export const TransferProgress: MessageFns<TransferProgress> = {
 };
 
 function createBaseSnapshotChunk(): SnapshotChunk {
-  return { at: undefined, sequence: 0, last: false, records: [], checksum: 0 };
+  return { at: undefined, sequence: 0, last: false, records: [], checksum: 0, sealed: undefined };
 }
 
 export const SnapshotChunk: MessageFns<SnapshotChunk> = {
@@ -3330,6 +3332,9 @@ export const SnapshotChunk: MessageFns<SnapshotChunk> = {
     }
     if (message.checksum !== 0) {
       writer.fixed32(45, message.checksum);
+    }
+    if (message.sealed !== undefined) {
+      writer.bool(48, message.sealed);
     }
     return writer;
   },
@@ -3385,6 +3390,14 @@ export const SnapshotChunk: MessageFns<SnapshotChunk> = {
             }
 
             message.checksum = reader.fixed32();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.sealed = reader.bool();
             continue;
           }
         }

@@ -81,6 +81,15 @@ export interface StoredPart {
   readonly to: Uint8Array;
 }
 
+/** Describes a file that holds large version records. The keyspace has a reference in the place of each. */
+export interface BlobFileRecord {
+  /** The lowest and the highest key of these records. */
+  readonly firstKey: Uint8Array;
+  readonly lastKey: Uint8Array;
+  /** After a crash the file may be longer. */
+  readonly bytes: number;
+}
+
 function createBaseSplitBlock(): SplitBlock {
   return { previous: undefined, end: undefined, rest: noBytes, gaps: [] };
 }
@@ -650,6 +659,74 @@ export const StoredPart: MessageFns<StoredPart> = {
             }
 
             message.to = reader.bytes();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseBlobFileRecord(): BlobFileRecord {
+  return { firstKey: noBytes, lastKey: noBytes, bytes: 0 };
+}
+
+export const BlobFileRecord: MessageFns<BlobFileRecord> = {
+  encode(message: BlobFileRecord, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.firstKey.length !== 0) {
+      writer.bytes(10, message.firstKey);
+    }
+    if (message.lastKey.length !== 0) {
+      writer.bytes(18, message.lastKey);
+    }
+    if (message.bytes !== 0) {
+      writer.uint64(24, message.bytes);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): BlobFileRecord {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseBlobFileRecord() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.firstKey = reader.bytes();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.lastKey = reader.bytes();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.bytes = reader.uint64Number();
             continue;
           }
         }

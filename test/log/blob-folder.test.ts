@@ -1,0 +1,127 @@
+import { randomBytes } from 'node:crypto';
+import { readdirSync, rmSync, statSync, truncateSync } from 'node:fs';
+import { join } from 'node:path';
+import t from 'tap';
+import { systemRandom } from '../../src/base/random.js';
+import { DataFolder, formatOfRecords } from '../../src/log/data-folder.js';
+import { del, everything, type StorageEngine } from '../../src/log/engine.js';
+import { rangeOfPrefix, versionKey, versionPrefix } from '../../src/log/keys.js';
+import { getChecked, putSealed, unseal } from '../../src/log/record.js';
+import { openEngine } from '../../src/log/rocks-engine.js';
+import { setAside } from '../../src/log/set-aside.js';
+import { engines } from './native-engines.js';
+import { all, key } from './support.js';
+
+const keyOf = (entry: number) => versionKey(entry, key('k'), false);
+const values = Array.from({ length: 300 }, () => randomBytes(10_000));
+const puts = values.map((value, at) => putSealed(keyOf(at), value));
+const firstHalf = puts.slice(0, 150).map((op) => del(op.key));
+const everyFile = { isAll: true, goesOn: () => true };
+
+function filesIn(dir: string) {
+  return readdirSync(join(dir, 'store')).filter((name) => name.startsWith('values-'));
+}
+
+async function filled(dir: string) {
+  const engine = await openEngine(dir);
+  engine.allowBlobs?.();
+  await engine.write(puts, { sync: true });
+  return engine;
+}
+
+async function hasValues(engine: StorageEngine, from = 0) {
+  const records = await all(engine.scan(rangeOfPrefix(versionPrefix)));
+  const scanned = Buffer.concat(records.map(([name, sealed]) => unseal(name, sealed)));
+  const got = (await getChecked(engine, keyOf(299))) ?? key('');
+  return scanned.equals(Buffer.concat(values.slice(from))) && values[299]?.equals(got);
+}
+
+for (const { name, prepare } of engines) {
+  t.test(`${name}: values outlast a collection and a restart, and no emptying`, async (t) => {
+    const dir = t.testdir();
+    await prepare(dir);
+    let engine = await filled(dir);
+    t.ok(await hasValues(engine));
+    await engine.write(firstHalf, { sync: false });
+    await engine.collect?.(everyFile);
+    await engine.close();
+    t.same(filesIn(dir), ['values-000002']);
+    t.equal(statSync(join(dir, 'store/values-000002')).size, 150 * 10_004);
+    engine = await openEngine(dir);
+    t.ok(await hasValues(engine, 150));
+    await engine.clear([]);
+    t.same([filesIn(dir), engine.blobBytes], [[], 0]);
+    engine.allowBlobs?.();
+    await engine.load?.(puts);
+    await engine.write([], { sync: true });
+    await engine.close();
+    engine = await openEngine(dir);
+    await engine.collect?.(everyFile);
+    t.ok(await hasValues(engine), 'a bulk load records its files');
+    await engine.close();
+  });
+
+  t.test(
+    `${name}: a reader and a quarantined copy keep the files that the writer removes`,
+    async (t) => {
+      const dir = t.testdir();
+      await prepare(dir);
+      const engine = await filled(dir);
+      const reader = await openEngine(dir, { readOnly: true });
+      const kept = await setAside(dir, { reason: 'outdated', why: 'a test', at: 1 });
+      t.equal(statSync(join(dir, 'store/values-000001')).nlink, 2, 'the copy takes no room');
+      await engine.write(firstHalf, { sync: false });
+      await engine.collect?.(everyFile);
+      t.same(filesIn(dir), ['values-000002']);
+      for (const other of [reader, await openEngine(kept.dir)]) {
+        await other.verify?.(everything);
+        t.ok(await hasValues(other));
+        await other.close();
+      }
+      await engine.close();
+    },
+  );
+}
+
+for (const [how, harm] of [
+  ['truncated', (file: string) => truncateSync(file, 2_000_000)],
+  ['missing', (file: string) => rmSync(file)],
+] as const) {
+  t.test(`a blob file that is ${how} is damage, and other values can be read`, async (t) => {
+    const dir = t.testdir();
+    let engine = await filled(dir);
+    await engine.write([putSealed(keyOf(300), key('small')), ...firstHalf], { sync: true });
+    await engine.close();
+    harm(join(dir, 'store/values-000001'));
+    engine = await openEngine(dir);
+    const damage = { reason: 'CORRUPT', message: /store\/values-000001 is missing, truncated/ };
+    t.match(engine.damage, damage.message);
+    await t.rejects(engine.verify?.(everything) ?? Promise.resolve(), damage);
+    await engine.collect?.(everyFile);
+    t.same(
+      filesIn(dir),
+      how === 'missing' ? [] : ['values-000001'],
+      'a collection leaves it alone',
+    );
+    await t.rejects(getChecked(engine, keyOf(299)), { message: /a\/299\/k: its checksum/ });
+    t.equal(`${await getChecked(engine, keyOf(300))}`, 'small');
+    t.equal((await all(engine.scan(rangeOfPrefix(versionPrefix)))).length, 151);
+    await engine.close();
+  });
+}
+
+t.test('a store gets no blob file as long as release 0.4.0 may open it', async (t) => {
+  const dir = t.testdir();
+  const open = () =>
+    DataFolder.open({ dir, kind: 'node', id: 'a', random: systemRandom, openEngine });
+  let folder = await open();
+  const filesAfterWrite = () => folder.engine.write(puts, { sync: true }).then(() => filesIn(dir));
+  await folder.raiseFormat(formatOfRecords(2));
+  t.same(await filesAfterWrite(), []);
+  await folder.raiseFormat(formatOfRecords(3));
+  t.same(await filesAfterWrite(), ['values-000001']);
+  await folder.engine.close();
+  folder = await open();
+  t.same(await filesAfterWrite(), ['values-000001', 'values-000002']);
+  await folder.engine.close();
+});
