@@ -27,14 +27,14 @@ import { call, membersOf } from '../../tools/lab/processes/members.js';
 
 const nothingAmiss = { wrong: [], refused: [] };
 
-/** The data of s1 is in a table. @param largeValues of 100 KB each, beside the keys of the model */
+/** The data of s1 is in a table. @param largeValues of 30 KB each, which is too little for a blob file */
 async function filled(t: Test, options: ServersOptions, largeValues = 0) {
   const cluster = await Lab.found(options);
   t.teardown(() => cluster.stop());
   const [model, s1] = [new Model(), cluster.named('s1')];
   await model.change(s1, new SeededRandom(1), 40);
   for (let count = 0; count < largeValues; count += 1) {
-    const value = randomBytes(100_000).toString('base64');
+    const value = randomBytes(30_000).toString('base64');
     await call(s1, 'kv/put', { key: btoa(`large/${count}`), value });
   }
   await cluster.kill(s1.id);
@@ -102,7 +102,7 @@ for (const [members, id, founding] of [
 
 t.test('a server whose compaction meets damage heals without a restart', async (t) => {
   // A compaction reads through RocksDB's cache of 1 MiB, which may hold a block as it was before the damage.
-  const { cluster, model, s1 } = await filled(t, { count: 2 }, 30);
+  const { cluster, model, s1 } = await filled(t, { count: 2 }, 100);
   await cluster.launch(s1.id);
   for (let at = 50_000; at < 3_000_000; at += 300_000) flipInTable(s1, at);
   const log = (): string => readFileSync(`${s1.dataDir}.log`, 'utf8');

@@ -52,6 +52,7 @@ export const groups: Readonly<Record<string, Group>> = {
   storage: {
     paths: ['src/log/', 'src/chain/store', 'src/server/stores', 'tools/log', 'tools/lab/damage'],
     files: [
+      'blob-files',
       'compare',
       'damaged-stores',
       'folders',

@@ -66,7 +66,8 @@ export class Model {
       this.#note(await call(server, 'kv/deleterange', { key }), keys);
       return;
     }
-    const bytes = random.bytes(random.pick([10, 100, 100, 1_000, 5_000, 40_000]));
+    // A lone value of the last size goes to a blob file, and the others to tables.
+    const bytes = random.bytes(random.pick([10, 100, 100, 1_000, 30_000, 40_000]));
     const value = Buffer.from(bytes).toString('base64');
     const lease = random.pick([noLease, noLease, noLease, ...this.#leases]);
     keys.set(key, [value, lease]);
