@@ -207,8 +207,8 @@ export const chain: readonly Mutant[] = [
     'a snapshot is put over what was there',
     'R17, mutant 19',
     'chain/store/install.ts',
-    'for (const range of stateRanges) {',
-    'for (const range of stateRanges.slice(0, 0)) {',
+    'for (const range of [versionRange, ...otherRanges]) {',
+    'for (const range of otherRanges.slice(0, 0)) {',
   ),
   one(
     'a snapshot leaves out what requests have come to',
