@@ -33,7 +33,7 @@ export function rangeOfFiles(files: readonly BlobFile[]): ScanRange {
   return { gte: keys[0] ?? noBytes, lt: afterKey(keys.at(-1) ?? noBytes) };
 }
 
-/** The blob files that a store uses. Each has a record in the keyspace. A file is removed only after its last reader has ended. */
+/** The blob files that a store uses. Each has a record in the keyspace. */
 export class BlobCatalogue {
   readonly files = new Map<number, BlobFile>();
   bytes = 0;
@@ -41,10 +41,6 @@ export class BlobCatalogue {
   #lastNumber = 0;
   /** Files that have grown since their record was written. */
   readonly #changed = new Set<BlobFile>();
-  /** The readers under way, numbered in the order of their starts. */
-  readonly #readers = new Set<number>();
-  #lastReader = 0;
-  #retired: { readonly file: number; readonly lastReader: number }[] = [];
 
   constructor(disk: BlobFiles) {
     this.#disk = disk;
@@ -68,8 +64,8 @@ export class BlobCatalogue {
 
   /** The store was emptied. No number is used again, so that a late reader can't meet a new file. */
   clear(): void {
-    for (const each of [this.files, this.#changed, this.#readers]) each.clear();
-    this.#retired = [];
+    this.files.clear();
+    this.#changed.clear();
     this.bytes = 0;
   }
 
@@ -123,7 +119,7 @@ export class BlobCatalogue {
     return ops.concat(records);
   }
 
-  /** The deletion of a file's record. Once it is synced, call `retire`. */
+  /** The deletion of a file's record. Once it is synced, the file may be removed. */
   forget(file: BlobFile): WriteOp {
     this.files.delete(file.number);
     this.#changed.delete(file);
@@ -131,30 +127,8 @@ export class BlobCatalogue {
     return del(blobFileKey(file.number));
   }
 
-  /** Removes a file, now or after the readers under way: they may have seen references to it. */
-  retire(file: number): Promise<void> {
-    if (this.#readers.size === 0) return this.#remove(file);
-    this.#retired.push({ file, lastReader: this.#lastReader });
-    return Promise.resolve();
-  }
-
-  /** Call this before a read of the keyspace, and pass the result to `endRead` once the values are read. */
-  beginRead(): number {
-    this.#lastReader += 1;
-    this.#readers.add(this.#lastReader);
-    return this.#lastReader;
-  }
-
-  endRead(reader: number): void {
-    this.#readers.delete(reader);
-    if (this.#retired.length === 0) return;
-    const [oldest = Infinity] = this.#readers;
-    const free = this.#retired.filter(({ lastReader }) => lastReader < oldest);
-    for (const { file } of this.#retired.splice(0, free.length)) void this.#remove(file);
-  }
-
-  /** After a failure, the next opening finds the file without a record, and removes it. */
-  #remove(file: number): Promise<void> {
+  /** After a failure, the next opening finds the file without a record, and tries again. */
+  remove(file: number): Promise<void> {
     return this.#disk.remove(file).catch(() => undefined);
   }
 }

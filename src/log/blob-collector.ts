@@ -1,4 +1,5 @@
 import { toMapKey } from '../base/bytes.js';
+import type { RunningReads } from '../base/running-reads.js';
 import { type Append, type BlobCatalogue, type BlobFile, rangeOfFiles } from './blob-catalogue.js';
 import { type BlobReference, referenceIn, withValues } from './blob-reference.js';
 import {
@@ -34,6 +35,8 @@ export type Keyspace = StorageEngine & { readonly blobFiles: BlobFiles };
 interface CollectorParts {
   readonly keyspace: Keyspace;
   readonly catalogue: BlobCatalogue;
+  /** Of the keyspace and the files. */
+  readonly reads: RunningReads;
   readonly fileBytes: number;
   /** Runs a step after all earlier writes have ended, and before any later one begins. */
   readonly inOrder: (step: () => Promise<void>) => Promise<void>;
@@ -145,12 +148,14 @@ export class BlobCollector {
     files: readonly BlobFile[],
     references: () => readonly WriteOp[] = () => [],
   ): Promise<void> {
-    const { catalogue, inOrder, write } = this.#parts;
+    const { catalogue, reads, inOrder, write } = this.#parts;
     if (files.length === 0) return;
     await inOrder(() => write(references().concat(files.map((file) => catalogue.forget(file)))));
+    // These reads may have seen the old references.
+    await reads.ended();
+    // One at a time: a removal can take 30 ms of a thread, and the log's writes wait for the same threads.
     for (const { number } of files) {
-      await catalogue.retire(number);
-      // The removal of a file holds up the syncs on the same disk.
+      await catalogue.remove(number);
       await this.#collection.goesOn();
     }
   }

@@ -1,4 +1,5 @@
 import { KeychainError } from '../base/errors.js';
+import { RunningReads } from '../base/running-reads.js';
 import { type Append, BlobCatalogue, type BlobFile } from './blob-catalogue.js';
 import { BlobCollector, type Keyspace } from './blob-collector.js';
 import { referenceIn, withValues } from './blob-reference.js';
@@ -48,6 +49,7 @@ export class BlobEngine implements StorageEngine {
   readonly #options: BlobOptions;
   readonly #catalogue: BlobCatalogue;
   #append: Append;
+  #reads = new RunningReads();
   #isAllowed = false;
   #damage: string | undefined;
   /** The writes under way, and the end of the last one. */
@@ -75,7 +77,7 @@ export class BlobEngine implements StorageEngine {
       await engine.#checkSizes(everything);
       // In a damaged store, a file may only seem to have no record.
       const mayRemove = !keyspace.blobFiles.isReadOnly && keyspace.damage === undefined;
-      for (const file of mayRemove ? orphans : []) await engine.#catalogue.retire(file);
+      for (const file of mayRemove ? orphans : []) await engine.#catalogue.remove(file);
     } catch (error) {
       const { reason, message } = KeychainError.from(error);
       if (reason !== 'CORRUPT') return keyspace.close().then(() => Promise.reject(error));
@@ -101,7 +103,7 @@ export class BlobEngine implements StorageEngine {
   }
 
   async #getVersion(key: Uint8Array): Promise<Uint8Array | undefined> {
-    const reader = this.#catalogue.beginRead();
+    const group = this.#reads.begin();
     try {
       const stored = await this.#keyspace.get(key);
       const reference = stored && referenceIn(key, stored);
@@ -112,7 +114,7 @@ export class BlobEngine implements StorageEngine {
       this.#lost(file);
       return stored;
     } finally {
-      this.#catalogue.endRead(reader);
+      this.#reads.end(group);
     }
   }
 
@@ -130,14 +132,14 @@ export class BlobEngine implements StorageEngine {
   }
 
   async *#pagesOfVersions(range: ScanRange): AsyncIterable<Page> {
-    const reader = this.#catalogue.beginRead();
+    const group = this.#reads.begin();
     const bytesMax = Math.max(pageBytes, range.heldBytes ?? 0);
     try {
       for await (const page of this.#keyspace.pages(range)) {
         yield* withValues(this.#keyspace.blobFiles, page, bytesMax, this.#lost);
       }
     } finally {
-      this.#catalogue.endRead(reader);
+      this.#reads.end(group);
     }
   }
 
@@ -214,6 +216,7 @@ export class BlobEngine implements StorageEngine {
       {
         keyspace: this.#keyspace,
         catalogue,
+        reads: this.#reads,
         fileBytes,
         inOrder: (step) => this.#inOrder(step),
         write: (ops) => this.#writeOrFail(ops),
@@ -253,6 +256,8 @@ export class BlobEngine implements StorageEngine {
     await this.#stop();
     await this.#keyspace.clear(keep);
     this.#catalogue.clear();
+    // A get that met the emptying never ends.
+    this.#reads = new RunningReads();
     this.#append = this.#catalogue.appender(this.#options.fileBytes);
     this.#damage = undefined;
     this.#failure = undefined;

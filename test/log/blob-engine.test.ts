@@ -105,14 +105,33 @@ t.test('a file stays for the reads that began before its collection', async (t) 
   const content = await contentOf(engine);
   const scan = engine.scan(versions)[Symbol.asyncIterator]();
   await scan.next();
-  await engine.collect(everyFile);
+  const collecting = engine.collect(everyFile);
+  await turns();
   const rest = await all({ [Symbol.asyncIterator]: () => scan });
   t.same(
     rest.map(([, value]) => text(value)),
     Object.values(content).slice(1),
   );
-  await turns();
+  await collecting;
   t.same(await disk.blobFiles.list(), [2]);
+});
+
+t.test('files are removed one at a time, also beside reads', async (t) => {
+  const { disk, engine } = await opened();
+  const names = ['a1', 'a2', 'a3'].map(key);
+  for (const name of names) await engine.write([put(name, new Uint8Array(100))], synced);
+  await engine.write([large('a0'), ...names.map(del)], synced);
+  const running = { now: 0, most: 0, ended: 0 };
+  disk.blobFiles.remove = async () => {
+    running.most = Math.max(running.most, ++running.now);
+    await turns();
+    running.now -= 1;
+    running.ended += 1;
+  };
+  const { read } = disk.blobFiles;
+  disk.blobFiles.read = (...args) => turns().then(() => read(...args));
+  await Promise.all([engine.get(key('a0')), engine.collect(everyFile)]);
+  t.same(running, { now: 0, most: 1, ended: 3 });
 });
 
 t.test('the bytes that a crash has left without a batch are freed', async (t) => {

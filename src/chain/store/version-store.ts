@@ -1,5 +1,6 @@
 import { copyOf, fromMapKey, toMapKey } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
+import { RunningReads } from '../../base/running-reads.js';
 import type { NameRange } from '../../data/key-range.js';
 import type { KeyValue } from '../../data/key-value.js';
 import type { Version } from '../../gen/keychaindb/v1/log.js';
@@ -89,8 +90,7 @@ export class VersionStore {
   /** Versions of the saved index that sweeps have deleted since. */
   #swept = 0;
   #pastDamage: { readonly damage: string; readonly before: number } | undefined;
-  /** Those that began since the last step of a sweep. A set of their promises would keep the values until a full collection. */
-  #loads: { running: number; ended?: () => void } = { running: 0 };
+  readonly #loads = new RunningReads();
 
   constructor(log: EventLog, options: VersionStoreOptions) {
     this.#log = log;
@@ -301,8 +301,7 @@ export class VersionStore {
   }
 
   async #read(keys: readonly Uint8Array[], mayScan: boolean): Promise<(Uint8Array | undefined)[]> {
-    const loads = this.#loads;
-    loads.running += 1;
+    const group = this.#loads.begin();
     try {
       const records = await this.#log.getVersions(keys, mayScan);
       if (!records.includes(undefined)) return records;
@@ -310,16 +309,8 @@ export class VersionStore {
       await this.#log.settled();
       return await this.#log.getVersions(keys, mayScan);
     } finally {
-      loads.running -= 1;
-      if (loads.running === 0) loads.ended?.();
+      this.#loads.end(group);
     }
-  }
-
-  /** Resolves when the loads that are running now have ended. Sweeps never overlap, so only one caller waits. */
-  async #afterLoads(): Promise<void> {
-    const loads = this.#loads;
-    this.#loads = { running: 0 };
-    if (loads.running > 0) await new Promise<void>((resolve) => (loads.ended = resolve));
   }
 
   /**
@@ -331,7 +322,7 @@ export class VersionStore {
     const { index } = this;
     for (const pruned of index.prune(entry)) {
       const keys = pruned.map((it) => versionKey(it.entry, fromMapKey(it.name), it.isDeletion));
-      await this.#afterLoads();
+      await this.#loads.ended();
       if (index !== this.index) return;
       this.#swept += pruned.length;
       await this.#delete(keys);

@@ -571,8 +571,8 @@ export const store: readonly Mutant[] = [
     'store: a sweep does not wait for reads',
     'R17',
     'chain/store/version-store.ts',
-    'loads.running > 0',
-    'loads.running < 0',
+    'await this.#loads.ended();',
+    '',
   ),
   one(
     'archive: a snapshot rests until a compaction overtakes it',
@@ -633,9 +633,9 @@ export const store: readonly Mutant[] = [
   one(
     'blobs: a file goes under its readers',
     'R17',
-    'log/blob-catalogue.ts',
-    'this.#readers.size === 0',
-    'this.#readers.size >= 0',
+    'log/blob-collector.ts',
+    'await reads.ended();',
+    '',
   ),
   one(
     'blobs: a missing file is not noticed at the start',
