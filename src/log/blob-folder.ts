@@ -15,6 +15,8 @@ const reasons = new Map([
   [-117, 'Structure needs cleaning'],
   [-122, 'Disk quota exceeded'],
 ]);
+/** Other syncs on the same disk wait for a whole write. */
+const writeBytesMax = 2 << 20;
 /** With O_DSYNC one call writes and syncs. */
 const forWriter = constants.O_RDWR | constants.O_DSYNC;
 const forNewFile = forWriter | constants.O_CREAT | constants.O_EXCL;
@@ -87,11 +89,10 @@ export class BlobFolder implements BlobFiles {
     const bytes = values.reduce((sum, { length }) => sum + length, 0);
     return this.#write(bytes, async () => {
       await this.#withFile(file, offset === 0, async (handle) => {
-        let { bytesWritten: written } = await handle.writev(values, offset);
-        // Only the call after a short write names the cause, such as a full disk.
-        while (written < bytes) {
-          const rest = Buffer.concat(values).subarray(written);
-          written += (await handle.writev([rest], offset + written)).bytesWritten;
+        for (let written = 0; written < bytes; ) {
+          // After a short write, the next one names the cause, such as a full disk.
+          const piece = bytesIn(values, written, written + writeBytesMax);
+          written += (await handle.writev(piece, offset + written)).bytesWritten;
         }
       });
       if (offset === 0) await syncFolder(this.#location);
@@ -169,6 +170,20 @@ export class BlobFolder implements BlobFiles {
   #pathOf(file: number): string {
     return join(this.#location, blobFileName(file));
   }
+}
+
+/** Views of the bytes between two offsets in a sequence of values. */
+function bytesIn(values: readonly Uint8Array[], from: number, to: number): Uint8Array[] {
+  const parts: Uint8Array[] = [];
+  let start = 0;
+  for (const value of values) {
+    const end = start + value.length;
+    if (start >= from && end <= to) parts.push(value);
+    else if (end > from && start < to)
+      parts.push(value.subarray(Math.max(0, from - start), to - start));
+    start = end;
+  }
+  return parts;
 }
 
 /** Returns this value if the file is gone, or the disk can't read it. After any other error the next try may succeed. */
