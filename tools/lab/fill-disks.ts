@@ -10,6 +10,7 @@ import { appendFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'no
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
+import { storeBytes } from '../../src/log/disk-space.js';
 import { until } from './base/until.js';
 import { Lab, type LabProcess } from './processes/cluster.js';
 import { pause } from './processes/faults.js';
@@ -88,6 +89,10 @@ async function run(cluster: Lab, server: LabProcess): Promise<void> {
     const mebibytes = (acknowledged.size * valueBytes) >> 20;
     await empty(server);
     const emptiedAt = performance.now();
+    // A compaction ends the alarm at once if one more write fits. The space comes back a moment later.
+    const isFreed = ({ dataDir }: LabProcess): boolean =>
+      storeBytes(join(dataDir, 'node')) < 20 << 20;
+    await until('the space is back', async () => cluster.processes.every(isFreed));
     await cluster.status(server.id, ({ healthy }) => healthy);
     const afterMs = Math.round(performance.now() - emptiedAt);
     console.log(
