@@ -58,7 +58,12 @@ const recipes: Partial<Record<Met, Recipe>> = {
   'spare taken in': { kinds: ['operator keeps spares'] },
   'recover refused': { ...roles, kinds: ['operator recovers'], everyMs: 3_000 },
   'snapshot resumed': { ...shortLog, keys: 6, kinds: ['snapshot breaks', 'folder lost'] },
-  'blob file collected': { ...shortLog, hasBlobs: true, kinds: ['crash node', 'folder lost'] },
+  'blob file collected': {
+    // A quarter of the log's bound in garbage starts a collection.
+    compaction: { ...shortLog.compaction, bounds: { ...logBoundsDefault, bytesMax: 1_000 } },
+    hasBlobs: true,
+    kinds: ['crash node', 'folder lost'],
+  },
   'snapshot broken off': { ...shortLog, keys: 6, kinds: ['snapshot breaks', 'folder lost'] },
   'states compared': compared,
   'states compared amid writes': { ...compared, ...contention },
