@@ -1,6 +1,6 @@
-import { crc32 } from 'node:zlib';
 import { assert } from '../base/assert.js';
 import { toHex, toMapKey } from '../base/bytes.js';
+import { crc32 } from '../base/crc32.js';
 import { type Encoder, encoded } from '../base/message-writer.js';
 import {
   type ChainRecord,
@@ -211,7 +211,7 @@ export function fingerprintOfWrites(writes: readonly Named[]): number {
   let all = 0;
   for (const { key, value, lease } of writes) {
     const ofValue = value === undefined ? 1 : crc32(value);
-    if (lease !== undefined) all ^= crc32(lease);
+    if (lease !== undefined) all ^= crc32(Buffer.from(lease));
     all = Math.imul(all, 31) ^ Math.imul(crc32(key), 0x9e3779b1) ^ ofValue;
   }
   return all >>> 0 || 1;

@@ -1,5 +1,5 @@
-import { crc32 } from 'node:zlib';
 import { assert } from '../base/assert.js';
+import { crc32 } from '../base/crc32.js';
 import { KeychainError } from '../base/errors.js';
 import { encoded } from '../base/message-writer.js';
 import { Block, type EntryId, type Envelope } from '../gen/keychaindb/v1/log.js';

@@ -1,5 +1,5 @@
-import { crc32 } from 'node:zlib';
 import { allocate, partOf, setUint32, uint32At } from '../base/bytes.js';
+import { crc32 } from '../base/crc32.js';
 import { KeychainError } from '../base/errors.js';
 import { type Encoder, encoded } from '../base/message-writer.js';
 import { type Put, put, type StorageEngine } from './engine.js';
@@ -8,7 +8,7 @@ import { type Put, put, type StorageEngine } from './engine.js';
  * Every value in the store ends in a checksum over its key and itself: the engine hides damage
  * (iterators don't verify, a damaged write-ahead log opens with a hole), so we don't trust it.
  */
-const checksumBytes = 4;
+export const checksumBytes = 4;
 const room = new Uint8Array(checksumBytes);
 
 export function seal(key: Uint8Array, value: Uint8Array): Uint8Array {
@@ -55,18 +55,23 @@ export async function getChecked(
   return sealed && unseal(key, sealed);
 }
 
-/** zlib returns 0 for some empty inputs and ignores the sum so far: an empty value is left out. */
 function checksumOf(key: Uint8Array, value: Uint8Array): number {
-  return value.length === 0 ? crc32(key) : crc32(value, crc32(key));
+  return crc32(value, crc32(key));
+}
+
+/** The value, a view; undefined if the checksum does not match. */
+export function tryUnseal(key: Uint8Array, sealed: Uint8Array): Uint8Array | undefined {
+  const size = sealed.length - checksumBytes;
+  if (size < 0) return undefined;
+  const value = partOf(sealed, 0, size);
+  return uint32At(sealed, size) === checksumOf(key, value) ? value : undefined;
 }
 
 /** The value, a view. Throws CORRUPT, naming the record. */
 export function unseal(key: Uint8Array, sealed: Uint8Array): Uint8Array {
+  const value = tryUnseal(key, sealed);
+  if (value !== undefined) return value;
   const size = sealed.length - checksumBytes;
-  if (size >= 0) {
-    const value = partOf(sealed, 0, size);
-    if (uint32At(sealed, size) === checksumOf(key, value)) return value;
-  }
   throw new KeychainError(
     'CORRUPT',
     `record ${nameOf(key)}: its checksum doesn't match its ${Math.max(0, size)} bytes`,

@@ -53,6 +53,8 @@ async function hasAllFiles(t: Test): Promise<void> {
   const notices = readFileSync(join(home, 'NOTICES.md'), 'utf8');
   for (const part of ['Node.js', 'RocksDB', 'Snappy', 'pino', 'rxjs', 'preact', 'IBM Plex'])
     t.ok(notices.includes(`\n## ${part}`), part);
+  const packed = shell(`tar -tzf out/${name}-x64.tar.gz --wildcards '*.node'`);
+  t.match(packed, 'crc32.linux-x64-gnu.node');
   const binaries = shell(
     `tar -xvzf out/${name}-arm64.tar.gz --wildcards '*.node' '*/runtime/node'`,
   );

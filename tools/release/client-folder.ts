@@ -18,6 +18,16 @@ const withoutParser: Plugin = {
   },
 };
 
+/** The client has no native code, and the bundlers of its users must not look for any. */
+const withoutNativeCrc: Plugin = {
+  name: 'without-native-crc',
+  setup: ({ onLoad }) => {
+    onLoad({ filter: /\/base\/crc32\.js$/ }, () => ({
+      contents: "export { crc32 } from 'node:zlib';",
+    }));
+  },
+};
+
 /** A module can't call `require`: packages that do so for parts of Node get them from an import. */
 const importedParts: Plugin = {
   name: 'imported-parts',
@@ -55,13 +65,13 @@ export async function buildClient(folder: string): Promise<void> {
     ...shared,
     format: 'cjs',
     outfile: join(folder, 'client.cjs'),
-    plugins: [withoutParser],
+    plugins: [withoutParser, withoutNativeCrc],
   });
   await build({
     ...shared,
     format: 'esm',
     outfile: join(folder, 'bundle.js'),
-    plugins: [withoutParser, importedParts],
+    plugins: [withoutParser, withoutNativeCrc, importedParts],
   });
   const write = (file: string, text: string): void => writeFileSync(join(folder, file), text);
   write(

@@ -58,7 +58,12 @@ export function buildFolder(folder: string, arch: Architecture): void {
     ...Object.entries(nativeLicences).map(
       ([name, file]) => `## ${name}\n\n${read(`node_modules/${file}`)}`,
     ),
-    noticesOf(packages.map((file) => join(root, file))),
+    // The package of a binary has no licence file: the package that loads it has.
+    noticesOf(
+      packages
+        .filter((file) => !file.includes(`-linux-${arch}-gnu/`))
+        .map((file) => join(root, file)),
+    ),
     `# Software in the web console\n\n${read('dist/src/console/page/licences.txt')}`,
   ];
   writeFileSync(join(folder, 'NOTICES.md'), notices.join('\n'));
@@ -77,13 +82,15 @@ function ownFiles(): readonly string[] {
 /** Workers and the client load modules and not the bundle, so a release has every production dependency. */
 function packageFiles(arch: Architecture): readonly string[] {
   const { packages } = JSON.parse(read('package-lock.json')) as {
-    packages: Record<string, { dev?: boolean }>;
+    packages: Record<string, { dev?: boolean; cpu?: readonly string[] }>;
   };
   const unused = new RegExp(
     `(\\.(map|[cm]?ts|musl\\.node)|/(README|CHANGELOG)\\.md|/node_modules|/(rocksdb|classic-level)/deps)$|/prebuilds/(?!linux-${arch})`,
   );
-  return Object.entries(packages).flatMap(([path, { dev }]) => {
+  return Object.entries(packages).flatMap(([path, { dev, cpu }]) => {
     if (path === '' || dev) return [];
+    // npm installs only this machine's binary for CRC-32. A release for another processor uses zlib.
+    if (cpu && !(path.endsWith(`-linux-${arch}-gnu`) && existsSync(join(root, path)))) return [];
     if (!existsSync(join(root, path)))
       throw new Error(`${path} is missing: run npm ci --include=optional`);
     return filesAt(path, unused);

@@ -1,4 +1,4 @@
-import { crc32 } from 'node:zlib';
+import { crc32 } from '../../base/crc32.js';
 import { KeychainError } from '../../base/errors.js';
 import {
   type EntryId,
@@ -140,9 +140,7 @@ function corrupt(base: SnapshotBase, what: string): KeychainError {
 function checksumOf({ records, sealed }: Pick<SnapshotChunk, 'records' | 'sealed'>): number {
   let sum = 0;
   for (const { key, value } of records) {
-    sum = crc32(key, sum);
-    // zlib returns 0 for an empty input and ignores the sum so far.
-    if (value.byteLength > 0) sum = crc32(sealed ? checksumIn(value) : value, sum);
+    sum = crc32(sealed ? checksumIn(value) : value, crc32(key, sum));
   }
   return sum;
 }
