@@ -4,6 +4,12 @@ import { noBytes } from './bytes.js';
 export class GatheredBytes {
   #room: Buffer | undefined;
   #filled = 0;
+  readonly #trustedBytes: number;
+
+  /** @param trustedBytes a message of known length up to this size is allocated at once */
+  constructor(trustedBytes = 0) {
+    this.#trustedBytes = trustedBytes;
+  }
 
   /** The bytes so far; not a copy. */
   get bytes(): Uint8Array {
@@ -14,7 +20,7 @@ export class GatheredBytes {
     return this.#filled;
   }
 
-  /** Memory in use: at most twice the bytes so far. */
+  /** Memory in use: at most twice the bytes so far, or `trustedBytes`. */
   get heldBytes(): number {
     return this.#room?.byteLength ?? 0;
   }
@@ -34,6 +40,7 @@ export class GatheredBytes {
 
   /** The sizes double, and arrive exactly at a known end. Otherwise a value of 1 MiB and its key would take one copy more. */
   #nextSize(filled: number, end: number): number {
+    if (end <= this.#trustedBytes) return end;
     if (end === Number.POSITIVE_INFINITY || this.#filled === 0) return 2 * this.#filled;
     return Math.ceil(end / 2 ** Math.floor(Math.log2(end / filled)));
   }

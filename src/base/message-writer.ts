@@ -5,6 +5,14 @@ import { allocate } from './bytes.js';
 const numberBytesMax = 15;
 /** Up to this length, a loop copies ASCII text faster than a call into Node. */
 const shortTextMax = 32;
+/** From this length on, bytes are copied only once, into the finished message. Shorter ones move at each `join` around them. */
+const deferredBytesMin = 4 << 10;
+
+/** Bytes that belong at an offset of the writer's buffer. */
+interface Deferred {
+  at: number;
+  readonly bytes: Uint8Array;
+}
 
 /**
  * Writes Protobuf for the generated code (proto/generate.mjs). One call writes a field with its tag, where the library's writer makes
@@ -15,6 +23,8 @@ export class MessageWriter {
   #end = 0;
   /** Where each open field's content begins. One byte before it is kept for its length. */
   readonly #forks: number[] = [];
+  readonly #deferred: Deferred[] = [];
+  #deferredBytes = 0;
 
   uint64(tag: number, value: number | string): this {
     if (typeof value !== 'number' || value < 0 || !Number.isSafeInteger(value)) {
@@ -104,7 +114,12 @@ export class MessageWriter {
   join(): this {
     const begin = this.#forks.pop();
     if (begin === undefined) throw new Error('no field is open');
-    const length = this.#end - begin;
+    const end = this.#end;
+    const deferred = this.#deferred;
+    let length = end - begin;
+    let first = deferred.length;
+    for (; first > 0 && (deferred[first - 1] as Deferred).at >= begin; first -= 1)
+      length += (deferred[first - 1] as Deferred).bytes.length;
     if (length < 0x80) {
       this.#bytes[begin - 1] = length;
       return this;
@@ -114,11 +129,18 @@ export class MessageWriter {
     this.#bytes.copyWithin(begin + moreBytes, begin, this.#end);
     this.#end = begin - 1;
     this.uint64(0, length);
-    this.#end += length;
+    this.#end = end + moreBytes;
+    for (; first < deferred.length; first += 1) (deferred[first] as Deferred).at += moreBytes;
     return this;
   }
 
+  /** The bytes must not change until the message is finished. */
   raw(bytes: Uint8Array): this {
+    if (bytes.length >= deferredBytesMin) {
+      this.#deferred.push({ at: this.#end, bytes });
+      this.#deferredBytes += bytes.length;
+      return this;
+    }
     if (this.#end + bytes.length > this.#bytes.length) this.#grow(bytes.length);
     this.#bytes.set(bytes, this.#end);
     this.#end += bytes.length;
@@ -127,9 +149,7 @@ export class MessageWriter {
 
   /** Returns the message in memory of its own, and empties the writer. */
   finish(): Uint8Array<ArrayBuffer> {
-    const bytes = this.#bytes.slice(0, this.#end);
-    this.#end = 0;
-    return bytes;
+    return this.#moveTo(new Uint8Array(this.#end + this.#deferredBytes));
   }
 
   /**
@@ -137,10 +157,21 @@ export class MessageWriter {
    * Node buffer. Its type does not say so, because the client's types include this class, and must not need those of Node.
    */
   finishInPool(): Uint8Array {
-    const bytes = allocate(this.#end);
-    bytes.set(this.#bytes.subarray(0, this.#end));
+    return this.#moveTo(allocate(this.#end + this.#deferredBytes));
+  }
+
+  /** Fills the target from its end, and empties the writer. */
+  #moveTo<Target extends Uint8Array>(target: Target): Target {
+    while (this.#deferredBytes > 0) {
+      const { at, bytes } = this.#deferred.pop() as Deferred;
+      target.set(this.#bytes.subarray(at, this.#end), at + this.#deferredBytes);
+      this.#deferredBytes -= bytes.length;
+      target.set(bytes, at + this.#deferredBytes);
+      this.#end = at;
+    }
+    target.set(this.#bytes.subarray(0, this.#end));
     this.#end = 0;
-    return bytes;
+    return target;
   }
 
   #field(tag: number, content: Uint8Array): this {

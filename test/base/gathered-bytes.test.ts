@@ -16,3 +16,12 @@ t.test('a message of a known size leaves no more garbage than its size', async (
     t.ok([...sizes].reduce((sum, size) => sum + size) <= 2 * end, `${[...sizes]}`);
   }
 });
+
+t.test('only a trusted size gets its memory with the first chunk', async (t) => {
+  const heldFor = (end?: number) => {
+    const gathered = new GatheredBytes(1_000);
+    gathered.add(randomBytes(10), end);
+    return gathered.heldBytes;
+  };
+  t.same([heldFor(1_000), heldFor(1_001), heldFor()], [1_000, 10, 10]);
+});

@@ -115,6 +115,30 @@ t.test('nested fields of every type have the bytes that the library writes', asy
   t.doesNotThrow(() => fc.assert(property, { numRuns: 1_000 }));
 });
 
+t.test('large values keep their places among nested and adjacent fields', async (t) => {
+  const lengths = fc.constantFrom(0, 100, 4_095, 4_096, 12_280, 20_000);
+  const steps = fc.array(fc.oneof(fc.constantFrom('fork', 'join'), lengths), { size: 'medium' });
+  const ours = new MessageWriter();
+  const property = fc.property(steps, (all) => {
+    const theirs = new BinaryWriter();
+    let depth = 0;
+    for (const [at, step] of [...all, ...all.map(() => 'join')].entries()) {
+      if (typeof step === 'number') {
+        for (const writer of [ours, theirs]) writer.raw(new Uint8Array(step).fill(at));
+      } else if (step === 'fork') {
+        ours.fork(10);
+        theirs.uint32(10).fork();
+        depth += 1;
+      } else if (depth > 0) {
+        for (const writer of [ours, theirs]) writer.join();
+        depth -= 1;
+      }
+    }
+    return Buffer.compare(ours.finishInPool(), theirs.finish()) === 0;
+  });
+  t.doesNotThrow(() => fc.assert(property, { numRuns: 500 }));
+});
+
 t.test('any bytes are read, or refused, as the library does', async (t) => {
   const outcome = (reader: MessageReader | BinaryReader, type: keyof typeof values): string => {
     try {

@@ -23,6 +23,9 @@ import type { Connections } from './connections.js';
 import { dialGrpc } from './legacy.js';
 import { sharedLookup } from './shared-lookup.js';
 
+/** A process dials only its few peers, so it can take the length of their blocks and chunks on trust. */
+const trustedFrameBytes = 2 << 20;
+
 /** Dials a stream between our own processes. It is carried by frames if the other end speaks them (legacy.ts). */
 export function dialStream<Out, In>(
   connections: Connections,
@@ -98,7 +101,7 @@ class Dialing<Out, In> implements FrameHandler, MessageStream<Out> {
       socket.destroy();
       return;
     }
-    const connection = new FrameConnection(socket, this);
+    const connection = new FrameConnection(socket, this, trustedFrameBytes);
     connection.socket.once('close', this.#forget);
     this.#opening = { connection, peer };
     const process = handshake && introductionOf(handshake.said);

@@ -38,16 +38,18 @@ export function writeHead(target: Buffer, kind: FrameKind, bodyBytes: number): v
 }
 
 /** Its `next` throws BAD_REQUEST if the bytes can't be read any further. */
-export function frameReader(): FrameCutter {
-  return new FrameCutter(frameHeadBytes, (bytes, head) => {
-    if (!isFrameKind(bytes[head])) {
-      throw new KeychainError('BAD_REQUEST', 'the other end sends no frames');
-    }
-    const length = uint32At(bytes, head + 1);
-    if (length <= messageBytesMax) return length;
-    const message = `a message has ${length} bytes and the limit is ${messageBytesMax}: send less at once`;
-    throw new KeychainError('BAD_REQUEST', message);
-  });
+export function frameReader(trustedBytes = 0): FrameCutter {
+  return new FrameCutter(frameHeadBytes, bodyBytesAt, trustedBytes);
+}
+
+function bodyBytesAt(bytes: Buffer, head: number): number {
+  if (!isFrameKind(bytes[head])) {
+    throw new KeychainError('BAD_REQUEST', 'the other end sends no frames');
+  }
+  const length = uint32At(bytes, head + 1);
+  if (length <= messageBytesMax) return length;
+  const message = `a message has ${length} bytes and the limit is ${messageBytesMax}: send less at once`;
+  throw new KeychainError('BAD_REQUEST', message);
 }
 
 /** How the owner of a connection handles its events. Nothing is called after `closed` or `lost`, or after the owner closed. */
@@ -92,7 +94,7 @@ const inLaterTurn = shared(setImmediate);
 export class FrameConnection {
   readonly socket: Socket;
   readonly #handler: FrameHandler;
-  readonly #reader = frameReader();
+  readonly #reader: FrameCutter;
   #isOver = false;
   #isHolding = false;
   /** The bytes of the frames for the next write, and the callbacks of their senders. */
@@ -100,8 +102,12 @@ export class FrameConnection {
   #taken: (() => void)[] = [];
   #unsentBytes = 0;
 
-  /** @param given is replaced by `socket` */
-  constructor(given: Socket, handler: FrameHandler) {
+  /**
+   * @param given is replaced by `socket`
+   * @param trustedBytes a frame up to this size gets its memory when its head arrives
+   */
+  constructor(given: Socket, handler: FrameHandler, trustedBytes = 0) {
+    this.#reader = frameReader(trustedBytes);
     const socket = takeOver(given, (chunk) => this.#arrived(chunk));
     this.socket = socket;
     this.#handler = handler;

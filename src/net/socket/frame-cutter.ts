@@ -20,12 +20,14 @@ export class FrameCutter {
   readonly #headBytes: number;
   readonly #lengthAt: LengthAt;
   /** The frame that the last chunks have begun. */
-  readonly #begun = new GatheredBytes();
+  readonly #begun: GatheredBytes;
   #begunBytes = 0;
   #chunk = nothing;
   #at = 0;
 
-  constructor(headBytes: number, lengthAt: LengthAt) {
+  /** @param trustedBytes as for `GatheredBytes` */
+  constructor(headBytes: number, lengthAt: LengthAt, trustedBytes = 0) {
+    this.#begun = new GatheredBytes(trustedBytes);
     this.#headBytes = headBytes;
     this.#lengthAt = lengthAt;
   }
