@@ -17,6 +17,8 @@ const reasons = new Map([
 ]);
 /** Other syncs on the same disk wait for a whole write. */
 const writeBytesMax = 2 << 20;
+/** The kernel copies one piece of an append while the disk takes another. */
+const writesAtOnce = 2;
 /** With O_DSYNC one call writes and syncs. */
 const forWriter = constants.O_RDWR | constants.O_DSYNC;
 const forNewFile = forWriter | constants.O_CREAT | constants.O_EXCL;
@@ -88,13 +90,7 @@ export class BlobFolder implements BlobFiles {
   append(file: number, offset: number, values: readonly Uint8Array[]): Promise<void> {
     const bytes = values.reduce((sum, { length }) => sum + length, 0);
     return this.#write(bytes, async () => {
-      await this.#withFile(file, offset === 0, async (handle) => {
-        for (let written = 0; written < bytes; ) {
-          // After a short write, the next one names the cause, such as a full disk.
-          const piece = bytesIn(values, written, written + writeBytesMax);
-          written += (await handle.writev(piece, offset + written)).bytesWritten;
-        }
-      });
+      await this.#withFile(file, offset === 0, (handle) => writeAll(handle, offset, values, bytes));
       if (offset === 0) await syncFolder(this.#location);
     });
   }
@@ -170,6 +166,29 @@ export class BlobFolder implements BlobFiles {
   #pathOf(file: number): string {
     return join(this.#location, blobFileName(file));
   }
+}
+
+/** Also after a failure, it settles only when all its writes have ended. */
+async function writeAll(
+  handle: FileHandle,
+  offset: number,
+  values: readonly Uint8Array[],
+  bytes: number,
+): Promise<void> {
+  let next = 0;
+  const writePieces = async (): Promise<void> => {
+    while (next < bytes) {
+      let at = next;
+      const end = Math.min(bytes, at + writeBytesMax);
+      next = end;
+      // After a short write, the next one names the cause, such as a full disk.
+      while (at < end)
+        at += (await handle.writev(bytesIn(values, at, end), offset + at)).bytesWritten;
+    }
+  };
+  const writing = Array.from({ length: writesAtOnce }, writePieces);
+  await Promise.allSettled(writing);
+  await Promise.all(writing);
 }
 
 /** Views of the bytes between two offsets in a sequence of values. */

@@ -1,8 +1,10 @@
 import { randomBytes } from 'node:crypto';
 import { readdirSync, rmSync, statSync, truncateSync } from 'node:fs';
+import { type FileHandle, open } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
 import { systemRandom } from '../../src/base/random.js';
+import { BlobFolder } from '../../src/log/blob-folder.js';
 import { DataFolder, formatOfRecords } from '../../src/log/data-folder.js';
 import { del, everything, type StorageEngine } from '../../src/log/engine.js';
 import { rangeOfPrefix, versionKey, versionPrefix } from '../../src/log/keys.js';
@@ -125,3 +127,31 @@ t.test('a store gets no blob file as long as release 0.4.0 may open it', async (
   t.same(await filesAfterWrite(), ['values-000001', 'values-000002']);
   await folder.engine.close();
 });
+
+t.test(
+  'an append of several pieces outlasts short writes, and fails after its last write',
+  async (t) => {
+    const dir = t.testdir({ other: '' });
+    const other = await open(join(dir, 'other'));
+    await other.close();
+    const { writev } = other;
+    const disk = { running: 0, failsAt: -1 };
+    async function writeFirst(this: FileHandle, parts: Uint8Array[], position: number) {
+      if (position === disk.failsAt) throw new Error('no room');
+      disk.running += 1;
+      return writev.call(this, parts.slice(0, 1), position).finally(() => (disk.running -= 1));
+    }
+    t.capture(Object.getPrototypeOf(other), 'writev', writeFirst);
+    const folder = new BlobFolder(dir, (_, write) => write());
+    const large = Array.from({ length: 7 }, () => randomBytes(1_000_000));
+    await folder.append(1, 0, large.slice(0, 1));
+    await folder.append(1, 1_000_000, large.slice(1));
+    t.ok(Buffer.concat(large).equals(await folder.read(1, 0, 8_000_000)));
+    for (const [file, position] of [0, 2 << 20].entries()) {
+      disk.failsAt = position;
+      await t.rejects(folder.append(2 + file, 0, large), /no room/);
+      t.equal(disk.running, 0);
+    }
+    await folder.close();
+  },
+);
