@@ -23,7 +23,7 @@ const message: FollowDown = {
 };
 
 /** A log with blocks that are read one after the other, while `written` entries are added for each. */
-function feeding(options: { written: number; isPaced: boolean; last?: number }) {
+function feeding(options: { written: number; isPaced: boolean; last?: number; acks?: false }) {
   let now = 0;
   let rest: { readonly until: number; readonly then: () => void } | undefined;
   const clock = {
@@ -76,7 +76,7 @@ function feeding(options: { written: number; isPaced: boolean; last?: number }) 
         const before = now;
         await Promise.resolve();
         // Everything that was sent is on the follower's disk.
-        forwarder.acked(read * blockEntries);
+        if (options.acks !== false) forwarder.acked(read * blockEntries);
         if (rest !== undefined) {
           const { until, then } = rest;
           rest = undefined;
@@ -98,6 +98,10 @@ t.test('a member that catches up is fed for a fifth of the time while writes com
 
 t.test('a few writes cause only short rests', async (t) => {
   t.equal(await feeding({ written: 5, isPaced: true }).during(2_000), 100);
+});
+
+t.test('single writes do not make the feed wait for each block', async (t) => {
+  t.equal(await feeding({ written: 1, isPaced: true, acks: false }).during(2_000), 16);
 });
 
 t.test('where nobody writes it is fed without a rest', async (t) => {

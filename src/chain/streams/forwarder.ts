@@ -15,6 +15,8 @@ const messageEntries = 256;
 export const catchUpBytes = 256 << 10;
 /** Entries that the member must be fed for each entry that is written meanwhile: if it gets fewer there is no rest. */
 const catchUpFactor = 1.25;
+/** The feed rests only after this many writes of clients, because each rest first waits for the follower's acknowledgment. */
+const restingWritesMin = 16;
 
 /** The last bytes go without a rest, which would count as the member's lag (N2). */
 const finishBytes = 10 * catchUpBytes;
@@ -219,7 +221,7 @@ class CatchUpRests {
   /** Fed since the last check for a rest. */
   #bytes = 0;
   #entries = 0;
-  /** The log's end at the last look, and the entries that it had gained by then. */
+  /** The log's end when a rest was last taken or skipped, and the entries that it has gained since. */
   #written: number;
   #writes = 0;
 
@@ -242,11 +244,12 @@ class CatchUpRests {
     const leftBytes = ((index - end.index) * this.#bytes) / this.#entries;
     this.#bytes = 0;
     this.#entries = 0;
-    // Do not rest while no client writes, nor while the follower gains too little: it would never catch up.
     this.#writes = index - this.#written;
+    if (this.#writes < restingWritesMin) return false;
+    // Do not rest while the follower gains too little: it would never catch up.
     const gains = end.index - this.#from >= catchUpFactor * (index - this.#writtenFrom);
     this.#written = index;
-    if (this.#writes <= 0 || !gains || leftBytes <= finishBytes) {
+    if (!gains || leftBytes <= finishBytes) {
       this.#pace.begin();
       return false;
     }

@@ -154,11 +154,14 @@ async function* versionsAt(
   let { gte, lt } = versionsBetween(0, at.index);
   let found = 0;
   const shownEntries = new Map<string, number>();
+  // The engine reads a page of blob references at a time. Without a limit, the next scan would read most of them again.
+  const meanBytes = (index.bytes + 1) / (index.rows.size + 1);
+  const limit = Math.min(scannedRecords, Math.ceil((scannedChunks * chunkBytes) / meanBytes));
   for (let hasMore = true; hasMore; ) {
     const records: SnapshotRecord[] = [];
-    let bytes = 0;
+    let [bytes, scanned] = [0, 0];
     hasMore = false;
-    for await (const page of log.sealedPages({ gte, lt })) {
+    for await (const page of log.sealedPages({ gte, lt, limit })) {
       for (const [key, sealed] of page) {
         const { name, entry, isDeletion, isRange } = parseVersionKey(key);
         bytes += sealed.length;
@@ -170,7 +173,8 @@ async function* versionsAt(
         } else shownEntries.set(name, shown);
       }
       gte = afterKey(page.at(-1)?.[0] ?? gte);
-      hasMore = bytes >= scannedChunks * chunkBytes || records.length >= scannedRecords;
+      scanned += page.length;
+      hasMore = scanned === limit || bytes >= scannedChunks * chunkBytes;
       if (hasMore) break;
     }
     // The store has the state at an entry as long as it has the log after that entry.
