@@ -247,13 +247,23 @@ export class Maintenance {
     };
     this.snapshotRevision = revision;
     this.#pace.begin();
-    for await (const piece of piecesFrom(parts, limits.objectBytes, rest)) {
-      await put(`${folder}${pieces}`, piece);
-      pieces += 1;
-      if (loops.now >= this.#due.readBack)
-        await this.#read().catch((error: unknown) => loops.report(error));
-      this.#pace.begin();
+    let uploading = Promise.resolve();
+    try {
+      for await (const piece of piecesFrom(parts, limits.objectBytes, rest)) {
+        // The next piece is read while this one is uploaded.
+        await uploading;
+        uploading = put(`${folder}${pieces}`, piece);
+        uploading.catch(() => undefined);
+        pieces += 1;
+        if (loops.now >= this.#due.readBack)
+          await this.#read().catch((error: unknown) => loops.report(error));
+        this.#pace.begin();
+      }
+    } finally {
+      // No upload outlasts a failed snapshot.
+      await Promise.allSettled([uploading]);
     }
+    await uploading;
     const snapshot = { ...at, folder, pieces };
     const end = { ...(await linkAt(log, watermark)), clockOffsetMs };
     await put(endMarkerOf(snapshot), encoded(ArchiveSnapshotEnd, end));

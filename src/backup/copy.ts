@@ -1,5 +1,5 @@
 import { noBytes } from '../base/bytes.js';
-import { type Clock, pause } from '../base/clock.js';
+import { type Clock, nextTurn, pause } from '../base/clock.js';
 import { isUnanswered, KeychainError } from '../base/errors.js';
 import { restMsAfter } from '../base/pace.js';
 import { version } from '../base/version.js';
@@ -114,6 +114,8 @@ async function copyPages(
     // The node reads this page while the one before is written. If both fail, the error of the write counts.
     const reading = readPage(options, from, before?.node);
     reading.catch(() => undefined);
+    // The request must leave before this thread encodes a page.
+    await nextTurn(clock);
     await flush();
     const read = await reading;
     const { entries, revision, page, tookMs } = read;
@@ -132,7 +134,8 @@ async function copyPages(
       const lacking = pages.lacking(changes.take());
       if (lacking !== undefined) unwritten.push(lacking);
       if (restMs <= 0) break;
-      await flush();
+      // After a short rest, the page is still written beside the next read.
+      if (restMs > saveEveryMs) await flush();
       await pause(clock, Math.min(restMs, saveEveryMs));
     }
   }
