@@ -15,6 +15,15 @@ import { methodPath } from './paths.js';
 
 const version = { etcdserver: etcdVersion, etcdcluster: clusterVersion, storage: storageVersion };
 
+type JsonMessages = typeof import('./json-messages.js');
+let loaded: JsonMessages | undefined;
+
+/** Few servers need this module. Each `import` would resolve its path again. */
+async function jsonMessages(): Promise<JsonMessages> {
+  loaded ??= await import('./json-messages.js');
+  return loaded;
+}
+
 /** etcd's API over HTTP: JSON below /v3/, and what clients ask before they use it. */
 export function httpRoutes(clock: Clock, limits: OperationLimits): readonly Route[] {
   const run: Route['run'] = (_, { call, rest }) => {
@@ -57,7 +66,7 @@ async function answer(
 ): Promise<HttpReply> {
   const { definition } = method;
   try {
-    const { encodeRequest, decodeResponse, responseInParts } = await import('./json-messages.js');
+    const { encodeRequest, decodeResponse, responseInParts } = await jsonMessages();
     const request = definition.requestDeserialize(
       Buffer.from(encodeRequest(definition.path, await body())),
     );
@@ -117,7 +126,7 @@ async function serveStream(
     }
   };
   try {
-    const { encodeRequest, decodeResponse, sharedLine } = await import('./json-messages.js');
+    const { encodeRequest, decodeResponse, sharedLine } = await jsonMessages();
     const requests = requestsIn(await body()).map((text) =>
       requestDeserialize(Buffer.from(encodeRequest(path, text))),
     );
