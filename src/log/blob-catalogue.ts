@@ -1,7 +1,7 @@
 import { noBytes, unpooled } from '../base/bytes.js';
 import { encoded } from '../base/message-writer.js';
 import { BlobFileRecord } from '../gen/keychaindb/v1/store.js';
-import { encodeReference } from './blob-reference.js';
+import { addressOf, encodeReference } from './blob-reference.js';
 import {
   type BlobFiles,
   del,
@@ -93,12 +93,13 @@ export class BlobCatalogue {
 
   #add(file: BlobFile, values: readonly Put[]): Put[] {
     let { firstKey, lastKey, bytes: offset } = file;
-    const references = values.map(({ key, value: { length } }) => {
+    const references = values.map(({ key, value: { length }, owner }) => {
       if (Buffer.compare(key, lastKey) > 0) lastKey = key;
       if (offset === 0 || Buffer.compare(key, firstKey) < 0) firstKey = key;
-      const reference = encodeReference(key, { file: file.number, offset, length });
+      const reference = { file: file.number, offset, length };
+      if (owner !== undefined) owner.address = addressOf(reference);
       offset += length;
-      return put(key, reference);
+      return put(key, encodeReference(key, reference));
     });
     this.bytes += offset - file.bytes;
     if (firstKey !== file.firstKey) file.firstKey = unpooled(firstKey);

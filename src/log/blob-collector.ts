@@ -1,7 +1,7 @@
 import { toMapKey } from '../base/bytes.js';
 import type { RunningReads } from '../base/running-reads.js';
 import { type Append, type BlobCatalogue, type BlobFile, rangeOfFiles } from './blob-catalogue.js';
-import { type BlobReference, referenceIn, withValues } from './blob-reference.js';
+import { type BlobReference, referenceBytes, referenceIn, withValues } from './blob-reference.js';
 import {
   type BlobFiles,
   type Collection,
@@ -12,6 +12,7 @@ import {
   type WriteOp,
 } from './engine.js';
 import { leaveDamage } from './event-log.js';
+import { unseal } from './record.js';
 
 /*
  * The garbage collection of blob files. One scan of the keyspace sums the live bytes of each file. Files without any are removed. The
@@ -111,6 +112,8 @@ export class BlobCollector {
       for (const record of page) {
         const reference = referenceIn(record[0], record[1]);
         if (reference !== undefined) visit(reference, record);
+        // The value of a damaged reference would pass for garbage, too.
+        else if (record[1].length === referenceBytes) unseal(record[0], record[1]);
       }
       if (!(await goesOn())) return false;
     }

@@ -2,8 +2,17 @@ import { KeychainError } from '../base/errors.js';
 import { RunningReads } from '../base/running-reads.js';
 import { type Append, BlobCatalogue, type BlobFile } from './blob-catalogue.js';
 import { BlobCollector, type Keyspace } from './blob-collector.js';
-import { referenceIn, withValues } from './blob-reference.js';
 import {
+  addressOf,
+  type Placed,
+  readValues,
+  referenceAt,
+  referenceIn,
+  withValues,
+} from './blob-reference.js';
+import {
+  type Addressed,
+  type BlobExtent,
   blobFileName,
   bytesOf,
   type Collection,
@@ -98,16 +107,17 @@ export class BlobEngine implements StorageEngine {
     return this.#keyspace.damage ?? this.#damage;
   }
 
-  get(key: Uint8Array): Promise<Uint8Array | undefined> {
-    return isVersion(key) ? this.#getVersion(key) : this.#keyspace.get(key);
+  get(key: Uint8Array, owner?: Addressed): Promise<Uint8Array | undefined> {
+    return isVersion(key) ? this.#getVersion(key, owner) : this.#keyspace.get(key);
   }
 
-  async #getVersion(key: Uint8Array): Promise<Uint8Array | undefined> {
+  async #getVersion(key: Uint8Array, owner?: Addressed): Promise<Uint8Array | undefined> {
     const group = this.#reads.begin();
     try {
       const stored = await this.#keyspace.get(key);
       const reference = stored && referenceIn(key, stored);
       if (reference === undefined) return stored;
+      if (owner !== undefined) owner.address = addressOf(reference);
       const { file, offset, length } = reference;
       const value = await this.#keyspace.blobFiles.read(file, offset, length);
       if (value.length === length) return value;
@@ -116,6 +126,21 @@ export class BlobEngine implements StorageEngine {
     } finally {
       this.#reads.end(group);
     }
+  }
+
+  /** A collection need not wait for these reads: if it removes a file first, the caller asks the keyspace. */
+  async readBlobs(extents: readonly BlobExtent[]): Promise<(Uint8Array | undefined)[]> {
+    const references: Placed[] = [];
+    const values = extents.map((extent, at): Uint8Array | undefined => {
+      const reference = referenceAt(extent);
+      if (!this.#isStopping && this.#catalogue.files.has(reference.file))
+        references.push({ at, reference });
+      return undefined;
+    });
+    await readValues(this.#keyspace.blobFiles, references, ({ at }, value) => {
+      values[at] = value;
+    });
+    return values;
   }
 
   async *scan(range: ScanRange): AsyncIterable<StoredRecord> {

@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib';
 import { allocate, partOf, setUint32, uint32At } from '../base/bytes.js';
-import type { BlobFiles, Page, StoredRecord } from './engine.js';
+import type { BlobAddress, BlobExtent, BlobFiles, Page, StoredRecord } from './engine.js';
 
 /*
  * A blob reference stands in the keyspace for a value that lies in a blob file: file number, offset, length and a checksum, 4 bytes
@@ -15,9 +15,13 @@ export interface BlobReference {
 }
 
 const fieldBytes = 12;
-const referenceBytes = fieldBytes + 4;
-/** One read passes over so many bytes of deleted values. That costs less than a second read. */
+export const referenceBytes = fieldBytes + 4;
+/** One read passes over so many bytes of other values. That costs less than a second read. */
 const gapBytesMax = 32 << 10;
+/** A value keeps the gap before it in memory, so the gap may have only this many times its bytes. */
+const gapFactorMax = 3;
+/** A double has 53 bits: 28 for the offset, and 25 for the number of the file. */
+const addressesOfFile = 2 ** 28;
 
 export function encodeReference(key: Uint8Array, reference: BlobReference): Uint8Array {
   const bytes = allocate(referenceBytes);
@@ -39,12 +43,13 @@ function checksumOf(key: Uint8Array, reference: Uint8Array): number {
   return ~crc32(partOf(reference, 0, fieldBytes), crc32(key)) >>> 0;
 }
 
-/** Adjacent values of one file, by the positions of their records in a page. */
-interface Run {
-  readonly file: number;
-  readonly start: number;
-  end: number;
-  readonly references: (readonly [at: number, reference: BlobReference])[];
+export function addressOf({ file, offset }: BlobReference): BlobAddress {
+  const address = file * addressesOfFile + offset;
+  return offset < addressesOfFile && Number.isSafeInteger(address) ? address : 0;
+}
+
+export function referenceAt({ address, length }: BlobExtent): BlobReference {
+  return { file: Math.floor(address / addressesOfFile), offset: address % addressesOfFile, length };
 }
 
 /**
@@ -59,32 +64,64 @@ export async function* withValues(
 ): AsyncIterable<Page> {
   for (let next = 0; next < page.length; ) {
     const records: StoredRecord[] = [];
-    const runs: Run[] = [];
+    const references: Placed[] = [];
     for (let bytes = 0; next < page.length && bytes < bytesMax; next += 1) {
       const record = page[next] as StoredRecord;
       const reference = referenceIn(record[0], record[1]);
-      if (reference !== undefined) addToRuns(runs, records.length, reference);
+      if (reference !== undefined) references.push({ at: records.length, reference });
       bytes += reference?.length ?? 0;
       records.push(record);
     }
-    const reading = runs.map(async ({ file, start, end, references }) => {
-      const bytes = await files.read(file, start, end - start);
-      for (const [at, { offset, length }] of references) {
-        const [[key], from] = [records[at] as StoredRecord, offset - start];
-        if (from + length > bytes.length) lost(file);
-        else records[at] = [key, partOf(bytes, from, from + length)];
-      }
+    await readValues(files, references, ({ at, reference }, value) => {
+      if (value === undefined) lost(reference.file);
+      else records[at] = [(records[at] as StoredRecord)[0], value, addressOf(reference)];
     });
-    await Promise.all(reading);
     yield records;
   }
 }
 
-function addToRuns(runs: Run[], at: number, reference: BlobReference): void {
-  const { file, offset, length } = reference;
-  const run = runs.at(-1);
-  if (run?.file === file && offset >= run.end && offset - run.end <= gapBytesMax) {
-    run.end = offset + length;
-    run.references.push([at, reference]);
-  } else runs.push({ file, start: offset, end: offset + length, references: [[at, reference]] });
+/** A reference, and the position of its value in the caller's list. */
+export interface Placed {
+  readonly at: number;
+  readonly reference: BlobReference;
+}
+
+/** Adjacent values of one file. */
+interface Run {
+  readonly file: number;
+  readonly start: number;
+  end: number;
+  readonly values: Placed[];
+}
+
+/** Reads each run of adjacent values at once. Sorts the references. `take` gets undefined for a value that its file lacks. */
+export function readValues(
+  files: BlobFiles,
+  references: Placed[],
+  take: (placed: Placed, value: Uint8Array | undefined) => void,
+): Promise<unknown> {
+  const reading = runsOf(references).map(async ({ file, start, end, values }) => {
+    const bytes = await files.read(file, start, end - start);
+    for (const placed of values) {
+      const from = placed.reference.offset - start;
+      const to = from + placed.reference.length;
+      take(placed, to > bytes.length ? undefined : partOf(bytes, from, to));
+    }
+  });
+  return Promise.all(reading);
+}
+
+function runsOf(references: Placed[]): readonly Run[] {
+  const runs: Run[] = [];
+  references.sort(({ reference: a }, { reference: b }) => a.file - b.file || a.offset - b.offset);
+  for (const placed of references) {
+    const { file, offset, length } = placed.reference;
+    const run = runs.at(-1);
+    const gapMax = Math.min(gapBytesMax, gapFactorMax * length);
+    if (run?.file === file && offset >= run.end && offset - run.end <= gapMax) {
+      run.end = offset + length;
+      run.values.push(placed);
+    } else runs.push({ file, start: offset, end: offset + length, values: [placed] });
+  }
+  return runs;
 }

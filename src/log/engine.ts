@@ -1,9 +1,26 @@
+/**
+ * The file and offset of a value in the blob files, as one number; 0: unknown. It is only a hint, because a collection may move the
+ * value (decision 68).
+ */
+export type BlobAddress = number;
+
+/** The engine sets `address` when it writes a value to a blob file, or finds it in one. */
+export interface Addressed {
+  address: BlobAddress;
+}
+
+export interface BlobExtent {
+  readonly address: BlobAddress;
+  readonly length: number;
+}
+
 export interface Put {
   readonly type: 'put';
   readonly key: Uint8Array;
   readonly value: Uint8Array;
   /** The value with its checksum, if the caller has it: `EventLog` then need not copy the value. */
   readonly sealed?: Uint8Array;
+  readonly owner?: Addressed;
 }
 
 /** One change to the keyspace. */
@@ -23,7 +40,7 @@ export function bytesOf(ops: readonly WriteOp[]): number {
   return bytes;
 }
 
-export type StoredRecord = readonly [key: Uint8Array, value: Uint8Array];
+export type StoredRecord = readonly [key: Uint8Array, value: Uint8Array, address?: BlobAddress];
 
 /** Records that are read at a time, in order. */
 export type Page = readonly StoredRecord[];
@@ -92,7 +109,9 @@ export interface Collection {
 export interface StorageEngine {
   /** RocksDB or LevelDB; an engine in memory has none. */
   readonly name?: string | undefined;
-  get(key: Uint8Array): Promise<Uint8Array | undefined>;
+  get(key: Uint8Array, owner?: Addressed): Promise<Uint8Array | undefined>;
+  /** Reads values without the keyspace, and neighbours together. Undefined: no file has such bytes. The caller checks what it gets. */
+  readBlobs?(extents: readonly BlobExtent[]): Promise<(Uint8Array | undefined)[]>;
   /** Atomic. With `sync` it resolves when the batch is on the disk. Calls take effect in call order. */
   write(ops: readonly WriteOp[], options: { readonly sync: boolean }): Promise<void>;
   /**

@@ -31,7 +31,7 @@ import {
   versionPrefix,
   versionsBetween,
 } from './keys.js';
-import { readVersions } from './read-versions.js';
+import { readVersions, type WantedVersion } from './read-versions.js';
 import { RecentBlocks } from './recent-blocks.js';
 import { getChecked, putSealed, seal, unseal } from './record.js';
 import { encodeStoredBlock, readStoredBlocks, type VersionRecord } from './stored-block.js';
@@ -190,7 +190,8 @@ export class EventLog {
         last: this.#last,
       });
       const versions = versionsOf?.(block) ?? [];
-      for (const { key, sealed } of versions) batch.ops.push(put(key, sealed));
+      for (const owner of versions)
+        batch.ops.push({ type: 'put', key: owner.key, value: owner.sealed, owner });
       batch.ops.push(putSealed(blockKey(block.end.index), encodeStoredBlock(block, versions)));
       batch.blocks.push(block);
       this.#last = block.end;
@@ -342,9 +343,17 @@ export class EventLog {
     return getChecked(this.#engine, key);
   }
 
-  /** As `get`, for many version records. */
-  getVersions(keys: readonly Uint8Array[], mayScan: boolean): Promise<(Uint8Array | undefined)[]> {
-    return readVersions(this.#engine, keys, mayScan);
+  /**
+   * As `get`, for many version records. Waits for those that are not synced yet: until then, the disk may hold the record of an entry
+   * that was cut, under the same key and with a valid checksum.
+   */
+  getVersions(
+    wanted: readonly WantedVersion[],
+    mayScan: boolean,
+  ): Promise<(Uint8Array | undefined)[]> {
+    const read = () => readVersions(this.#engine, wanted, mayScan);
+    const isSynced = wanted.every(({ key }) => numberOf(key) <= this.#synced.index);
+    return isSynced ? read() : this.settled().then(read);
   }
 
   /** Checked records under a prefix, or from one prefix through another, as they were when the scan began. */

@@ -4,7 +4,7 @@ import { KeychainError } from '../base/errors.js';
 import { encoded } from '../base/message-writer.js';
 import { type BlockGap, SplitBlock } from '../gen/keychaindb/v1/store.js';
 import { decodeBlock, type LogBlock, origin } from './block.js';
-import type { ScanRange, StorageEngine } from './engine.js';
+import type { Addressed, ScanRange, StorageEngine } from './engine.js';
 import { numberOf, versionsBetween } from './keys.js';
 import { nameOf, unseal } from './record.js';
 
@@ -15,7 +15,7 @@ import { nameOf, unseal } from './record.js';
  */
 
 /** One version of a key. It is stored and cut with the block that writes it, and stays when the block is dropped. */
-export interface VersionRecord {
+export interface VersionRecord extends Addressed {
   /** From `versionKey`. */
   readonly key: Uint8Array;
   /** The record, without and with its checksum. */

@@ -152,6 +152,13 @@ t.test('a collection keeps a file whose references may be hidden by damage', asy
   t.same(await disk.blobFiles.list(), [1]);
 });
 
+t.test('a collection keeps the value of a damaged reference', async (t) => {
+  const { disk, engine } = await withGarbage();
+  await disk.write([put(key('a2'), new Uint8Array(16))], synced);
+  await engine.collect(everyFile);
+  t.same(await disk.blobFiles.list(), [1]);
+});
+
 t.test('a start notices that the batch of a collection is lost, and keeps the copy', async (t) => {
   const { disk, engine } = await withGarbage();
   disk.write = async () => undefined;

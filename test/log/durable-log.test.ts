@@ -139,7 +139,14 @@ t.test('a cut takes the versions of its blocks from the disk', async (t) => {
   const keyOf = (index: number) => versionKey(index, Uint8Array.of(1), false);
   const sealed = Uint8Array.of(7);
   log.append(blocks(origin, 2), [], ({ end }) => [
-    { key: keyOf(end.index), bytes: sealed, sealed, value: new Uint8Array(), valueStart: 0 },
+    {
+      key: keyOf(end.index),
+      bytes: sealed,
+      sealed,
+      value: new Uint8Array(),
+      valueStart: 0,
+      address: 0,
+    },
   ]);
   await log.settled();
   log.cut(at(1));

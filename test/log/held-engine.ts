@@ -1,4 +1,11 @@
-import type { Page, Put, ScanRange, StorageEngine, WriteOp } from '../../src/log/engine.js';
+import type {
+  Page,
+  Put,
+  ScanRange,
+  StorageEngine,
+  StoredRecord,
+  WriteOp,
+} from '../../src/log/engine.js';
 import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 
 interface Held {
@@ -40,9 +47,9 @@ export class HeldEngine implements StorageEngine {
     });
   }
 
-  async *scan(range: ScanRange): AsyncIterable<readonly [Uint8Array, Uint8Array]> {
+  async *scan(range: ScanRange): AsyncIterable<StoredRecord> {
     const gate = this.scanGate;
-    const found: (readonly [Uint8Array, Uint8Array])[] = [];
+    const found: StoredRecord[] = [];
     for await (const entry of this.memory.scan(range)) found.push(entry);
     await gate;
     yield* found;

@@ -42,6 +42,11 @@ class Store {
   }
 }
 
+function readByKeys(store: Store, keys: readonly Uint8Array[], mayScan: boolean) {
+  const wanted = keys.map((key) => ({ key, length: 0, address: 0 }));
+  return readVersions(store, wanted, mayScan);
+}
+
 const cases = [
   { says: 'one scan reads neighbours', step: 2, gets: 0, pages: 8 },
   { says: 'gets read scattered records', step: 10, gets: 40, pages: 0 },
@@ -54,7 +59,7 @@ for (const { says, keysInEntry, readablePages, mayScan = true, step, gets, pages
     const store = new Store(keysInEntry);
     store.readablePages = readablePages ?? Infinity;
     const keys = store.keys(step);
-    t.same(await readVersions(store, keys, mayScan), keys);
+    t.same(await readByKeys(store, keys, mayScan), keys);
     t.same(store.calls, { gets, pages });
   });
 }
@@ -62,20 +67,20 @@ for (const { says, keysInEntry, readablePages, mayScan = true, step, gets, pages
 void t.test('a scan begins and ends at wanted records, also within an entry', async (t) => {
   const store = new Store(400);
   const keys = store.records.slice(100, 140).map(([name]) => name);
-  t.same(await readVersions(store, keys, true), keys);
+  t.same(await readByKeys(store, keys, true), keys);
   t.same(store.calls, { gets: 0, pages: 4 });
 });
 
 void t.test('a wrong checksum fails only the reads that want the record', async (t) => {
   const store = new Store();
   store.records[1]?.[1].fill(0);
-  t.same(await readVersions(store, store.keys(2), true), store.keys(2));
-  await t.rejects(readVersions(store, store.keys(1), true), /checksum/);
+  t.same(await readByKeys(store, store.keys(2), true), store.keys(2));
+  await t.rejects(readByKeys(store, store.keys(1), true), /checksum/);
 });
 
 void t.test('a missing record leaves its place empty', async (t) => {
   const store = new Store();
   const keys = store.keys(1);
   store.records.splice(39, 1);
-  t.same(await readVersions(store, keys, true), [undefined, ...keys.slice(1)]);
+  t.same(await readByKeys(store, keys, true), [undefined, ...keys.slice(1)]);
 });

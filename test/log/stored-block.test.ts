@@ -21,7 +21,10 @@ function written(index: number, bytes = Buffer.from(`value ${index} `.repeat(50)
   const block = encodeBlock({ chainId: 1, previous, entries: [entry] });
   const key = versionKey(index, Buffer.from('key'), false);
   const value = block.entries[0]?.payload.subarray(-bytes.length) ?? noBytes;
-  return { block, version: { key, bytes, sealed: seal(key, bytes), value, valueStart: 0 } };
+  return {
+    block,
+    version: { key, bytes, sealed: seal(key, bytes), value, valueStart: 0, address: 0 },
+  };
 }
 
 t.test('a block is stored without its value, and read back', async (t) => {

@@ -16,7 +16,7 @@ import { isIn } from '../../src/data/key-range.js';
 import type { KeyValue } from '../../src/data/key-value.js';
 import type { EntryId, SnapshotBase } from '../../src/gen/keychaindb/v1/log.js';
 import { type Identity, readIdentity, refuseNewer } from '../../src/log/data-folder.js';
-import type { StorageEngine } from '../../src/log/engine.js';
+import type { StorageEngine, StoredRecord } from '../../src/log/engine.js';
 import { type LogBlock, origin } from '../../src/log/event-log.js';
 import { decodeHighWater, type SyncedThrough } from '../../src/log/high-water.js';
 import {
@@ -186,10 +186,7 @@ export class LogFolder {
   }
 
   /** Records from one prefix through another, as they are stored. */
-  sealed(
-    prefix: Uint8Array,
-    through = prefix,
-  ): AsyncIterable<readonly [key: Uint8Array, sealed: Uint8Array]> {
+  sealed(prefix: Uint8Array, through = prefix): AsyncIterable<StoredRecord> {
     return this.engine.scan({ gte: prefix, lt: endOfPrefix(through) });
   }
 

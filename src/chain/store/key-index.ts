@@ -2,6 +2,7 @@ import { noBytes } from '../../base/bytes.js';
 import type { NameRange } from '../../data/key-range.js';
 import type { KeyValue } from '../../data/key-value.js';
 import type { Version } from '../../gen/keychaindb/v1/log.js';
+import type { BlobAddress } from '../../log/engine.js';
 import { tombstone } from '../ledger/fold.js';
 import { LeafList, LeafNames } from './sorted-names.js';
 import type { Written } from './version-record.js';
@@ -89,11 +90,24 @@ class Rows {
   readonly #version = new Column(this.#doubles, 4);
   readonly #leaseHigh = new Column(this.#words, 14);
   readonly #leaseLow = new Column(this.#words, 15);
+  /** In chunks like the rows. A chunk exists only if one of its records lies in a blob file. */
+  readonly #addresses: (Float64Array | undefined)[] = [undefined];
   /** The first of the free rows, which are linked by `previous`. */
   #free = noRow;
 
   exists(row: Row): boolean {
     return this.#version.of(row) > 0;
+  }
+
+  address(row: Row): BlobAddress {
+    return this.#addresses[row >>> chunkBits]?.[row & chunkMask] ?? 0;
+  }
+
+  setAddress(row: Row, address: BlobAddress): void {
+    const place = row >>> chunkBits;
+    if (address !== 0) this.#addresses[place] ??= new Float64Array(1 << chunkBits);
+    const chunk = this.#addresses[place];
+    if (chunk !== undefined) chunk[row & chunkMask] = address;
   }
 
   /** The first version of the same key. */
@@ -131,6 +145,7 @@ class Rows {
       const chunk = new ArrayBuffer(rowBytes << chunkBits);
       this.#doubles.push(new Float64Array(chunk));
       this.#words.push(new Uint32Array(chunk));
+      this.#addresses.push(undefined);
     }
     this.revision.set(row, written.revision);
     this.entry.set(row, written.index);
@@ -149,6 +164,7 @@ class Rows {
 
   free(row: Row): void {
     this.size -= 1;
+    this.setAddress(row, 0);
     this.entry.set(row, 0);
     this.cached.set(row, 0);
     this.previous.set(row, this.#free);

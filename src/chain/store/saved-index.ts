@@ -76,6 +76,7 @@ function* chunksOf(index: KeyIndex, entry: number, chunkBytes: number): Iterable
       lease,
       recordBytes: rows.bytes.of(row),
       valueBytes: rows.valueBytes.of(row),
+      blobAddress: rows.address(row),
     });
     bytes += name.length + versionBytes;
     if (bytes < chunkBytes) continue;
@@ -97,8 +98,10 @@ export async function loadIndex(
   let count = 0;
   let last: IndexedVersion | undefined;
   const advance = (next?: IndexedVersion): void => {
-    if (last !== undefined && !isSwept(last, next, saved.sweptThrough))
-      index.add(toMapKey(last.key), last, last.recordBytes, last.valueBytes);
+    if (last !== undefined && !isSwept(last, next, saved.sweptThrough)) {
+      const row = index.add(toMapKey(last.key), last, last.recordBytes, last.valueBytes);
+      index.rows.setAddress(row, last.blobAddress);
+    }
     last = next;
   };
   for await (const [, chunk] of log.scan(indexChunksOf(saved.entry))) {

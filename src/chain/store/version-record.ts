@@ -57,7 +57,7 @@ export function recordOf(key: Uint8Array, version: StagedVersion): VersionRecord
     const name = versionKey(index, key, version.value === undefined);
     const { bytes, sealed } = encodeSealed(name, WireKeyValue, wireOf(key, revision, version));
     const valueStart = valueEndOf(bytes.length, lease) - value.length;
-    version.record = { key: name, bytes, sealed, value, valueStart };
+    version.record = { key: name, bytes, sealed, value, valueStart, address: 0 };
   }
   return version.record;
 }
@@ -73,7 +73,7 @@ export function versionRecordsOf(
     for (const { from, to } of deletedRangesOf(record)) {
       const key = rangeDeletionKey(envelope.index, from);
       const deletion = encodeSealed(key, WireKeyValue, wireOf(from, revision, { value: to }));
-      records.push({ key, value: noBytes, valueStart: 0, ...deletion });
+      records.push({ key, value: noBytes, valueStart: 0, address: 0, ...deletion });
     }
   }
   return records;

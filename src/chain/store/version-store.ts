@@ -5,7 +5,7 @@ import type { NameRange } from '../../data/key-range.js';
 import type { KeyValue } from '../../data/key-value.js';
 import type { Version } from '../../gen/keychaindb/v1/log.js';
 import type { SavedIndex } from '../../gen/keychaindb/v1/store.js';
-import { del, put, type WriteOp } from '../../log/engine.js';
+import { type BlobAddress, del, put, type WriteOp } from '../../log/engine.js';
 import { type EventLog, leaveDamage } from '../../log/event-log.js';
 import {
   indexChunksOf,
@@ -19,7 +19,8 @@ import {
   versionKey,
   versionsBetween,
 } from '../../log/keys.js';
-import { nameOf, unseal } from '../../log/record.js';
+import type { WantedVersion } from '../../log/read-versions.js';
+import { checksumBytes, nameOf, unseal } from '../../log/record.js';
 import { tombstone } from '../ledger/fold.js';
 import type { StagedVersion } from '../ledger/ledger.js';
 import { deleteRecords } from './base.js';
@@ -40,7 +41,7 @@ export type Located = readonly [name: string, row: Row];
 
 /**
  * Why values are read. Those of a list are cached only if all values fit: they would push more useful ones out. A comparison of
- * replicas must see what a get finds on the disk (R18), so it uses neither the cache nor a scan.
+ * replicas must see what a get finds on the disk (R18), so it uses no cache, no scan and no blob address.
  */
 export type Purpose = 'key' | 'list' | 'comparison';
 
@@ -139,7 +140,7 @@ export class VersionStore {
     let revision = saved?.revision ?? 0;
     for await (const page of this.#log.sealedPages(unsaved)) {
       if (index !== this.index) throw replaced();
-      for (const [key, sealed] of page) {
+      for (const [key, sealed, address] of page) {
         const { entry, name, isDeletion, isRange } = parseVersionKey(key);
         let record: Uint8Array;
         try {
@@ -151,7 +152,7 @@ export class VersionStore {
           continue;
         }
         if (isRange) this.deleteRange(decodeRangeDeletion(record, entry));
-        else revision = index.rows.revision.of(this.add(name, entry, record));
+        else revision = index.rows.revision.of(this.add(name, entry, record, address));
       }
     }
     const stored = await this.#log.get(tallyKey);
@@ -177,10 +178,11 @@ export class VersionStore {
   }
 
   /** Takes the record of the newest version of a key: at a start, or from a snapshot. */
-  add(name: string, entry: number, record: Uint8Array): Row {
+  add(name: string, entry: number, record: Uint8Array, address: BlobAddress = 0): Row {
     const { value, createRevision, modRevision, version, lease } = decodeVersion(record, entry);
     const written = { revision: modRevision, index: entry, value, createRevision, version, lease };
     const row = this.index.add(name, written, record.length);
+    this.index.rows.setAddress(row, address);
     // In a full cache each value would only push another one out.
     if (version > 0 && this.#cache.holdsAll) this.#cache.put(row, record);
     return row;
@@ -234,8 +236,9 @@ export class VersionStore {
   commit(key: Uint8Array, version: StagedVersion, name = toMapKey(key)): void {
     const { index } = this;
     if (version.value === undefined && !index.rows.exists(index.newest(name))) return;
-    const { bytes } = recordOf(key, version);
+    const { bytes, address } = recordOf(key, version);
     const row = index.add(name, version, bytes.length);
+    index.rows.setAddress(row, address);
     if (version.version > 0) this.#cache.put(row, bytes);
   }
 
@@ -286,28 +289,36 @@ export class VersionStore {
     if (located.length === 0) return [];
     const { rows } = this.index;
     const entries = located.map(([, row]) => rows.entry.of(row));
-    const keys = located.map(([name, row]) => versionKey(rows.entry.of(row), keyOf(name), false));
+    const wanted = located.map(([name, row]) => ({
+      key: versionKey(rows.entry.of(row), keyOf(name), false),
+      length: rows.bytes.of(row) + checksumBytes,
+      address: purpose === 'comparison' ? 0 : rows.address(row),
+    }));
     if (purpose !== 'comparison') this.misses += located.length;
-    const records = await this.#read(keys, purpose === 'list');
+    const records = await this.#read(wanted, purpose === 'list');
     if (rows !== this.index.rows) throw replaced();
     const isCached = purpose === 'key' || (purpose === 'list' && this.#cache.mayHoldAll);
     return located.map(([name, row], at) => {
       const [record, entry = 0] = [records[at], entries[at]];
       if (record === undefined) throw damaged(name, entry, 'is missing');
       const isSame = rows.entry.of(row) === entry && rows.bytes.of(row) === record.length;
+      if (isSame) rows.setAddress(row, wanted[at]?.address ?? 0);
       if (isSame && isCached) this.#cache.putMissed(row, record);
       return take(record, entry, at);
     });
   }
 
-  async #read(keys: readonly Uint8Array[], mayScan: boolean): Promise<(Uint8Array | undefined)[]> {
+  async #read(
+    wanted: readonly WantedVersion[],
+    mayScan: boolean,
+  ): Promise<(Uint8Array | undefined)[]> {
     const group = this.#loads.begin();
     try {
-      const records = await this.#log.getVersions(keys, mayScan);
+      const records = await this.#log.getVersions(wanted, mayScan);
       if (!records.includes(undefined)) return records;
-      // A follower may hear of a commit before its own disk has the entry.
+      // The versions of a block that a start has found in the log may still wait for their batch.
       await this.#log.settled();
-      return await this.#log.getVersions(keys, mayScan);
+      return await this.#log.getVersions(wanted, mayScan);
     } finally {
       this.#loads.end(group);
     }
@@ -365,7 +376,8 @@ export class VersionStore {
     name: string,
     { index, revision }: Version,
   ): Promise<KeyValue | undefined> {
-    const record = await this.#log.get(versionKey(index, fromMapKey(name), false));
+    const key = versionKey(index, fromMapKey(name), false);
+    const [record] = await this.#log.getVersions([{ key, length: 0, address: 0 }], false);
     if (record !== undefined) return decodeVersion(record, index);
     const row = this.index.find(name, revision);
     return this.index.rows.entry.of(row) === index ? this.object(name, row, 'list') : undefined;

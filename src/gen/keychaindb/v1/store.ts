@@ -61,6 +61,8 @@ export interface IndexedVersion {
   readonly lease?: string | undefined;
   readonly recordBytes: number;
   readonly valueBytes: number;
+  /** Where its record lay in the blob files: the number of the file times 2^28, plus the offset. Only a hint; 0: unknown. */
+  readonly blobAddress: number;
 }
 
 /** What a node has found out about its own store (R18). */
@@ -405,6 +407,7 @@ function createBaseIndexedVersion(): IndexedVersion {
     lease: undefined,
     recordBytes: 0,
     valueBytes: 0,
+    blobAddress: 0,
   };
 }
 
@@ -433,6 +436,9 @@ export const IndexedVersion: MessageFns<IndexedVersion> = {
     }
     if (message.valueBytes !== 0) {
       writer.uint32(64, message.valueBytes);
+    }
+    if (message.blobAddress !== 0) {
+      writer.uint64(72, message.blobAddress);
     }
     return writer;
   },
@@ -512,6 +518,14 @@ export const IndexedVersion: MessageFns<IndexedVersion> = {
             }
 
             message.valueBytes = reader.uint32();
+            continue;
+          }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.blobAddress = reader.uint64Number();
             continue;
           }
         }

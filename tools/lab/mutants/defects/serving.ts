@@ -393,8 +393,8 @@ export const serving: readonly Mutant[] = [
     'a record that the scan has not found counts as missing',
     'R20',
     'log/read-versions.ts',
-    'scanned[from + at] ?? source.get(key)',
-    '(scanned.length > 0 ? scanned[from + at] : source.get(key))',
+    'scanned[from + at] ?? source.get(each.key, each)',
+    '(scanned.length > 0 ? scanned[from + at] : source.get(each.key, each))',
   ),
   one(
     'a range that fails keeps its memory',
