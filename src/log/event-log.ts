@@ -492,7 +492,8 @@ export class EventLog {
       if (!isReset) ranges.push(versionsBetween(cutAfter.index, lastEntry));
     }
     for (const range of ranges) {
-      for await (const [key] of this.#engine.scan(range)) ops.push(del(key));
+      for await (const [key] of this.#engine.scan({ ...range, ignoresValues: true }))
+        ops.push(del(key));
     }
     return ops;
   }
