@@ -225,7 +225,8 @@ for (const [log, entriesMax] of [
 ] as const) {
   t.test(`the rests of a snapshot while the log ${log}`, async (t) => {
     const it = await ArchivedCluster.start({
-      objectBytes: 500,
+      // The beginning and the keys are a piece each. The rest is read after the first upload.
+      objectBytes: 50,
       snapshotEntries: 3,
       bounds: { entriesMax },
     });
@@ -241,5 +242,23 @@ for (const [log, entriesMax] of [
       rests().some(({ args: [writes = 0] }) => writes > 0),
       log === 'has room',
     );
+  });
+}
+
+for (const piece of [0, 1, 2]) {
+  t.test(`a snapshot gets no end marker while the upload of piece ${piece} fails`, async (t) => {
+    const it = await ArchivedCluster.start({ objectBytes: 50, snapshotEntries: 3 });
+    await it.put('a', 'a'.repeat(500));
+    const refused = new Set<string>();
+    const markers: string[] = [];
+    it.archive.faultOf = (method, name) => {
+      if (method === 'put' && name.includes('/end-')) markers.push(name);
+      if (method !== 'put' || !name.endsWith(`/${piece}`)) return undefined;
+      refused.add(name);
+      return 'fails';
+    };
+    await it.ship('b', 'c');
+    await it.until(() => refused.size > 1 || markers.length > 0);
+    t.strictSame(markers, []);
   });
 }
