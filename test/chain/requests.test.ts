@@ -269,6 +269,7 @@ t.test('an object that was loaded before a snapshot replaced the data is not use
     () => new Promise<undefined>((resolve) => (loaded = resolve)),
   );
   const answers = ask(get);
+  await settled();
   objects.clear();
   // The store looks a second time for a record that it does not find.
   for (const _ of [1, 2]) {
