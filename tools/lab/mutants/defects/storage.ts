@@ -89,8 +89,8 @@ export const log: readonly Mutant[] = [
     'a cut leaves its blocks on the disk',
     'R6',
     'log/event-log.ts',
-    'for await (const [key] of this.#engine.scan(range)) ops.push(del(key));',
-    'for await (const [key] of this.#engine.scan({ ...range, limit: 0 })) ops.push(del(key));',
+    '{ ...range, ignoresValues: true }',
+    '{ ...range, limit: 0 }',
   ),
   one(
     'the scan for the values of blocks ends an entry early',
