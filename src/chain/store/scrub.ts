@@ -54,7 +54,7 @@ import { damaged, type Located, type VersionStore } from './version-store.js';
  * 1. The engine checks its tables, also the parts that hold only deleted records.
  * 2. The base and the log after it are folded. The version records must be exactly those that the blocks write, and the stored users,
  *    tokens, leases and sessions must be those of the fold.
- * 3. The versions at the base have no log any more. Each is read as a client would read it, because a scan skips a damaged part of a
+ * 3. The versions at the base have no log any more. Each is read by its key, because a scan skips a damaged part of a
  *    table without an error.
  * 4. All other records must match their checksums.
  *

@@ -41,7 +41,7 @@ export type Located = readonly [name: string, row: Row];
 
 /**
  * Why values are read. Those of a list are cached only if all values fit: they would push more useful ones out. A comparison of
- * replicas must see what a get finds on the disk (R18), so it uses no cache, no scan and no blob address.
+ * replicas must see what the keyspace holds (R18), so it uses no cache, no scan and no blob address.
  */
 export type Purpose = 'key' | 'list' | 'comparison';
 
