@@ -156,10 +156,10 @@ export class BlobCollector {
     await inOrder(() => write(references().concat(files.map((file) => catalogue.forget(file)))));
     // These reads may have seen the old references.
     await reads.ended();
-    // One at a time: a removal can take 30 ms of a thread, and the log's writes wait for the same threads.
+    // One at a time: a file system that discards the freed blocks can hold up the log's syncs for a whole removal.
     for (const { number } of files) {
       await catalogue.remove(number);
-      await this.#collection.goesOn();
+      await this.#collection.goesOn(true);
     }
   }
 }

@@ -247,7 +247,7 @@ export class BlobEngine implements StorageEngine {
         write: (ops) => this.#writeOrFail(ops),
         lost: this.#lost,
       },
-      { isAll, goesOn: async () => (await goesOn()) && !this.#isStopping },
+      { isAll, goesOn: async (hasBlocked) => (await goesOn(hasBlocked)) && !this.#isStopping },
     );
     await this.#collector.run(files).finally(() => {
       this.#collector = undefined;

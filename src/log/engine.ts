@@ -97,8 +97,8 @@ export function blobFileNumber(name: string): number | undefined {
 export interface Collection {
   /** Also rewrites the files with little garbage. */
   readonly isAll: boolean;
-  /** Asked after each step; false ends the pass. */
-  readonly goesOn: () => boolean | Promise<boolean>;
+  /** Asked after each step; false ends the pass. `hasBlockedSyncs`: other writes to the disk may have waited for that step. */
+  readonly goesOn: (hasBlockedSyncs?: boolean) => boolean | Promise<boolean>;
 }
 
 /**

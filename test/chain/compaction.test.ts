@@ -4,6 +4,9 @@ import { Pace } from '../../src/base/pace.js';
 import { startState } from '../../src/chain/protocol/start.js';
 import { Compaction, compactionDefault } from '../../src/chain/store/compaction.js';
 import { VersionStore } from '../../src/chain/store/version-store.js';
+import { BlobEngine } from '../../src/log/blob-engine.js';
+import { del, put } from '../../src/log/engine.js';
+import { versionKey } from '../../src/log/keys.js';
 import { openLog } from '../../src/log/open-log.js';
 import { readError } from '../../src/log/rocks-status.js';
 import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
@@ -124,3 +127,42 @@ t.test(
     t.equal(await collectionsAfter(0), 0);
   },
 );
+
+for (const [name, diskRoomBytes, gapsMs] of [
+  ['defrag leaves the disk to clients between two removals of blob files', 1e12, [200, 200]],
+  ['a full disk gets its space back without rests', 0, [40, 40]],
+] as const) {
+  t.test(name, async (t) => {
+    const failed = (error: unknown) => t.error(error);
+    const disk = new MemoryEngine();
+    const engine = await BlobEngine.open(disk, {
+      valueBytesMin: 1,
+      batchBytesMin: 0,
+      fileBytes: 1,
+    });
+    engine.allowBlobs();
+    const { log } = await openLog({ engine, fatal: failed });
+    const keys = [1, 2, 3].map((entry) => versionKey(entry, Buffer.from('k'), false));
+    for (const key of keys) await engine.write([put(key, Buffer.alloc(100))], { sync: true });
+    await engine.write(keys.map(del), { sync: true });
+    const clock = new ManualClock();
+    const removedAt: number[] = [];
+    t.capture(disk.blobFiles, 'remove', async () => {
+      removedAt.push(clock.monotonic());
+      clock.stall(40);
+    });
+    t.capture(clock, 'after', (milliseconds: number, then: () => void) => {
+      clock.stall(milliseconds);
+      return systemClock.after(0, then);
+    });
+    const state = startState(identityOf('b'), 1, timing, 0);
+    state.space.diskRoomBytes = diskRoomBytes;
+    const versions = new VersionStore(log, { cacheBytes: 0 });
+    const parts = { state, log, versions, clock, stored: () => log.settled(), give() {}, failed };
+    await new Compaction(parts, compactionDefault).reclaim();
+    t.same(
+      removedAt.slice(1).map((at, i) => at - (removedAt[i] ?? 0)),
+      gapsMs,
+    );
+  });
+}

@@ -105,7 +105,7 @@ export class Compaction {
   #sweptBytes: number;
   /** The ledger's bytes at a monotonic time, and their rate before it. */
   #written = { at: -Infinity, bytes: 0, perMs: 0 };
-  /** Callers of `reclaim` that wait: the work goes on without rests. */
+  /** Callers of `reclaim` that wait: the work rests only for the sake of clients' syncs. */
   #hurried = 0;
   /** The oldest state that was kept when space was last freed because it was short (R31). A list may have held it. */
   #reclaimedFrom = emptyRevision;
@@ -268,7 +268,7 @@ export class Compaction {
   }
 
   async #collect(isAll: boolean): Promise<void> {
-    await this.#parts.log.collect({ isAll, goesOn: () => this.#goesOn() });
+    await this.#parts.log.collect({ isAll, goesOn: (hasBlocked) => this.#goesOn(hasBlocked) });
     this.#sweptBytes = 0;
   }
 
@@ -279,11 +279,12 @@ export class Compaction {
   }
 
   /** Lets other work run after each slice. False: the run is over. */
-  async #goesOn(): Promise<boolean> {
+  async #goesOn(hasBlockedSyncs = false): Promise<boolean> {
     const { state, clock } = this.#parts;
     if (clock.monotonic() >= this.#sliceEnd) {
+      const isHurried = this.#hurried > 0 && (!hasBlockedSyncs || isTight(state));
       // Rests would let the log grow faster than it shrinks.
-      if (this.#hurried > 0 || fillOf(state) > restingFillMax) {
+      if (isHurried || fillOf(state) > restingFillMax) {
         await nextTurn(clock);
         this.#pace.begin();
       } else await this.#pace.rest();

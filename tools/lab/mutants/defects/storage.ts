@@ -652,6 +652,13 @@ export const store: readonly Mutant[] = [
     '=== -referenceBytes',
   ),
   one(
+    'blobs: defrag removes files without a rest',
+    'R17',
+    'log/blob-collector.ts',
+    'goesOn(true)',
+    'goesOn()',
+  ),
+  one(
     'blobs: a copy undoes a later write',
     'R17',
     'log/blob-collector.ts',
