@@ -1,6 +1,6 @@
 import { equalBytes, toMapKey } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
-import { encoded } from '../../base/message-writer.js';
+import { encoded, MessageWriter } from '../../base/message-writer.js';
 import { IndexChunk, type IndexedVersion, SavedIndex } from '../../gen/keychaindb/v1/store.js';
 import { put } from '../../log/engine.js';
 import type { EventLog } from '../../log/event-log.js';
@@ -39,10 +39,9 @@ export async function saveIndex(
   await deleteRecords(log, rangeOfPrefix(indexChunksOf(entry)), goesOn);
   if (!(await goesOn())) return undefined;
   let count = 0;
-  for (const versions of chunksOf(index, entry, chunkBytes)) {
-    const chunk = put(indexChunkKey(entry, count), encoded(IndexChunk, { versions }));
-    count += versions.length;
-    log.record([chunk], { sync: false });
+  for (const { bytes, versions } of chunksOf(index, entry, chunkBytes)) {
+    log.record([put(indexChunkKey(entry, count), bytes)], { sync: false });
+    count += versions;
     await log.settled();
     if (!(await goesOn())) return undefined;
   }
@@ -61,13 +60,18 @@ export function isUsable(saved: SavedIndex | undefined, log: EventLog): saved is
   return saved !== undefined && log.start.index <= saved.entry;
 }
 
-function* chunksOf(index: KeyIndex, entry: number, chunkBytes: number): Iterable<IndexedVersion[]> {
+/** Encodes each version at once. The objects of a whole chunk would survive garbage collections, and make them slow. */
+function* chunksOf(
+  index: KeyIndex,
+  entry: number,
+  chunkBytes: number,
+): Iterable<{ readonly bytes: Uint8Array; readonly versions: number }> {
   const { rows } = index;
-  const chunk: IndexedVersion[] = [];
-  let bytes = 0;
+  const writer = new MessageWriter();
+  let [bytes, versions] = [0, 0];
   for (const [name, row] of index.versionsThrough(entry)) {
     const { modRevision, createRevision, version, lease } = rows.describe(row);
-    chunk.push({
+    const indexed: IndexedVersion = {
       key: Buffer.from(name, 'latin1'),
       revision: modRevision,
       index: rows.entry.of(row),
@@ -77,13 +81,16 @@ function* chunksOf(index: KeyIndex, entry: number, chunkBytes: number): Iterable
       recordBytes: rows.bytes.of(row),
       valueBytes: rows.valueBytes.of(row),
       blobAddress: rows.address(row),
-    });
+    };
+    // Protobuf reads a sequence of messages as one, with all their repeated items.
+    IndexChunk.encode({ versions: [indexed] }, writer);
+    versions += 1;
     bytes += name.length + versionBytes;
     if (bytes < chunkBytes) continue;
-    yield chunk.splice(0);
-    bytes = 0;
+    yield { bytes: writer.finish(), versions };
+    [bytes, versions] = [0, 0];
   }
-  if (chunk.length > 0) yield chunk;
+  if (versions > 0) yield { bytes: writer.finish(), versions };
 }
 
 /** Fills an empty index. Returns undefined if the store has no copy that counts. Throws CORRUPT; the index is useless then. */
