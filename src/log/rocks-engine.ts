@@ -36,6 +36,7 @@ import {
   writeError,
 } from './rocks-status.js';
 import { checkTables } from './store-files.js';
+import { TableSync } from './table-sync.js';
 
 /** Bytes of the largest write that goes through the kept batch, which never gives memory back. A joining node writes about 16 MiB at once. */
 const keptBytesMax = 24 << 20;
@@ -92,6 +93,7 @@ export class RocksEngine implements StorageEngine {
   /** The oldest of them at the last check, and the checks that it has lasted. */
   #oldest: { readonly write: unknown; readonly checks: number } = { write: undefined, checks: 0 };
   readonly #reserve: Reserve | undefined;
+  readonly #tableSync: TableSync;
   #failure: Error | undefined;
   readonly #poll = setInterval(() => this.#checkBackground(), backgroundCheckMs).unref();
 
@@ -107,6 +109,9 @@ export class RocksEngine implements StorageEngine {
     this.#dir = dir;
     this.#highWaterFile = join(dir, 'high-water');
     this.blobFiles = readOnlyFiles ?? new BlobFolder(join(dir, 'store'), this.#runBlobWrite);
+    this.#tableSync = new TableSync(join(dir, 'store'), () =>
+      ['flushes', 'compactions'].some((jobs) => this.property(`rocksdb.num-running-${jobs}`) > 0),
+    );
   }
 
   /**
@@ -286,6 +291,9 @@ export class RocksEngine implements StorageEngine {
         this.#release();
         if (error) reject(this.#writeError(error));
         else resolve();
+        this.#tableSync
+          .look(performance.now())
+          ?.catch((cause: Error) => this.#fail(writeError(this.#dir, cause)));
       };
       if (batch === undefined) return this.#db.batch(ops.map(rocksOp), options, done);
       // After an exception the batch may hold a part of this write, and is never used again.
@@ -474,7 +482,7 @@ export class RocksEngine implements StorageEngine {
     );
   }
 
-  #fail(error: KeychainError): void {
+  #fail(error: Error): void {
     this.#failure ??= error;
     for (const reject of this.#writes) reject(this.#failure);
   }
