@@ -128,9 +128,10 @@ t.test(
   },
 );
 
-for (const [name, diskRoomBytes, gapsMs] of [
-  ['defrag leaves the disk to clients between two removals of blob files', 1e12, [200, 200]],
-  ['a full disk gets its space back without rests', 0, [40, 40]],
+for (const [name, diskRoomBytes, writes, gapsMs] of [
+  ['defrag leaves the disk to clients between two removals of blob files', 1e12, 4, [200, 200]],
+  ['defrag does not rest without writes', 1e12, 0, [40, 40]],
+  ['a full disk gets its space back without rests', 0, 4, [40, 40]],
 ] as const) {
   t.test(name, async (t) => {
     const failed = (error: unknown) => t.error(error);
@@ -150,6 +151,7 @@ for (const [name, diskRoomBytes, gapsMs] of [
     t.capture(disk.blobFiles, 'remove', async () => {
       removedAt.push(clock.monotonic());
       clock.stall(40);
+      state.ledger.last = { generation: 1, index: writes * removedAt.length };
     });
     t.capture(clock, 'after', (milliseconds: number, then: () => void) => {
       clock.stall(milliseconds);

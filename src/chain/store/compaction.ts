@@ -90,6 +90,8 @@ export class Compaction {
   readonly #pace: Pace;
   #running: Promise<void> | undefined;
   #sliceEnd = 0;
+  /** The log's last entry when the previous slice ended. */
+  #indexAtSliceEnd = 0;
   /** Monotonic milliseconds before which nothing is tried; after damage, for ever. */
   #notBefore = 0;
   /** The ledger that the run began with; after a snapshot the state has another one. */
@@ -282,9 +284,11 @@ export class Compaction {
   async #goesOn(hasBlockedSyncs = false): Promise<boolean> {
     const { state, clock } = this.#parts;
     if (clock.monotonic() >= this.#sliceEnd) {
-      const isHurried = this.#hurried > 0 && (!hasBlockedSyncs || isTight(state));
+      const delaysWrites = hasBlockedSyncs && state.ledger.last.index > this.#indexAtSliceEnd;
+      this.#indexAtSliceEnd = state.ledger.last.index;
+      const isHurried = this.#hurried > 0 && (!delaysWrites || isTight(state));
       // Rests would let the log grow faster than it shrinks.
-      if (isHurried || fillOf(state) > restingFillMax) {
+      if (isHurried || this.#isOver || fillOf(state) > restingFillMax) {
         await nextTurn(clock);
         this.#pace.begin();
       } else await this.#pace.rest();
