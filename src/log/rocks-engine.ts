@@ -292,7 +292,7 @@ export class RocksEngine implements StorageEngine {
         if (error) reject(this.#writeError(error));
         else resolve();
         this.#tableSync
-          .look(performance.now())
+          .poll(performance.now())
           ?.catch((cause: Error) => this.#fail(writeError(this.#dir, cause)));
       };
       if (batch === undefined) return this.#db.batch(ops.map(rocksOp), options, done);

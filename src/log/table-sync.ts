@@ -28,7 +28,7 @@ export class TableSync {
    * Starts a pass if one is due. It rejects if a sync fails: the kernel may report that error only once, so RocksDB could miss it.
    * @param now monotonic milliseconds
    */
-  look(now: number): Promise<void> | undefined {
+  poll(now: number): Promise<void> | undefined {
     if (now < this.#notBefore) return undefined;
     this.#notBefore = now + intervalMs;
     if (!this.#isWritingTables()) return undefined;

@@ -27,21 +27,21 @@ t.test('the newest tables are synced whenever they have grown', async (t) => {
   for (const name of ['7.sst', '8.sst', '9.sst', '10.sst', '11.sst', '12.log']) grow(name);
   let isWriting = false;
   const tables = new TableSync(dir, () => isWriting);
-  t.equal(tables.look(0), undefined, 'RocksDB is idle');
+  t.equal(tables.poll(0), undefined, 'RocksDB is idle');
   isWriting = true;
-  const pass = tables.look(100);
-  t.equal(tables.look(200), undefined, 'one pass at a time');
+  const pass = tables.poll(100);
+  t.equal(tables.poll(200), undefined, 'one pass at a time');
   await pass;
   t.same(synced(), ['8.sst', '9.sst', '10.sst', '11.sst']);
   grow('9.sst');
   grow('11.sst', 100);
-  await tables.look(300);
+  await tables.poll(300);
   t.same(synced(), ['9.sst']);
-  t.equal(tables.look(301), undefined, 'not at each write');
+  t.equal(tables.poll(301), undefined, 'not at each write');
 });
 
 t.test('a store that was removed meanwhile is no error', async (t) => {
-  t.equal(await new TableSync(join(t.testdir(), 'gone'), () => true).look(0), undefined);
+  t.equal(await new TableSync(join(t.testdir(), 'gone'), () => true).poll(0), undefined);
 });
 
 t.test('a store takes no write after a failed sync of a table', async (t) => {
