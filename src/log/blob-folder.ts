@@ -5,16 +5,10 @@ import { noBytes } from '../base/bytes.js';
 import { descriptorReserve, descriptorsMax } from '../base/process-usage.js';
 import { type BlobFiles, blobFileName, blobFileNumber } from './engine.js';
 import { syncFolder } from './open-database.js';
-import { isLoss, readError } from './rocks-status.js';
+import { isLoss, readError, statusOf } from './rocks-status.js';
 
 /** A read opens any further file. */
 const openFilesMax = Math.floor(0.15 * descriptorReserve(descriptorsMax()));
-/** Node has no words for these errors of Linux: EBADMSG, EUCLEAN and EDQUOT. rocks-status.ts looks for those of libc. */
-const reasons = new Map([
-  [-74, 'Bad message'],
-  [-117, 'Structure needs cleaning'],
-  [-122, 'Disk quota exceeded'],
-]);
 /** Other syncs on the same disk wait for a whole write. */
 const writeBytesMax = 2 << 20;
 /** The kernel copies one piece of an append while the disk takes another. */
@@ -212,11 +206,6 @@ function unlessLost<T>(value: T): (error: Error) => T {
     if (isLoss(status.message)) return value;
     throw readError(status);
   };
-}
-
-/** Words an error as the engine would. */
-function statusOf({ message, errno = 0 }: NodeJS.ErrnoException): Error {
-  return new Error(`IO error: ${message} ${reasons.get(errno) ?? ''}`.trim());
 }
 
 const orNoBytes = unlessLost(noBytes);

@@ -37,6 +37,18 @@ const ways: readonly (readonly [why: RegExp, what: string])[] = [
   [noRoom, 'Make room on the disk'],
 ];
 
+/** Node has no words for these errors of Linux: EBADMSG, EUCLEAN and EDQUOT. The patterns above look for those of libc. */
+const reasons = new Map([
+  [-74, 'Bad message'],
+  [-117, 'Structure needs cleaning'],
+  [-122, 'Disk quota exceeded'],
+]);
+
+/** Words an error of Node as the engine would. */
+export function statusOf({ message, errno = 0 }: NodeJS.ErrnoException): Error {
+  return new Error(`IO error: ${message} ${reasons.get(errno) ?? ''}`.trim());
+}
+
 /** No record has this key. */
 export function isNotFound(text: string): boolean {
   return text.startsWith('NotFound:');

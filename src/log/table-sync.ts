@@ -1,6 +1,7 @@
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { syncFile } from './open-database.js';
+import { statusOf } from './rocks-status.js';
 
 /*
  * RocksDB syncs a new table once, at its end, and the log's syncs then wait for up to 64 MB. The binding lacks the option
@@ -36,7 +37,7 @@ export class TableSync {
     return this.#syncGrown()
       .catch((error: NodeJS.ErrnoException) => {
         // Other errors lose nothing: a table was removed meanwhile, or file handles are short.
-        if (error.syscall === 'fsync') throw new Error(`IO error: ${error.message}`);
+        if (error.syscall === 'fsync') throw statusOf(error);
       })
       .finally(() => {
         this.#notBefore = now + intervalMs;

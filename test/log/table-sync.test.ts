@@ -44,6 +44,13 @@ t.test('a store that was removed meanwhile is no error', async (t) => {
   t.equal(await new TableSync(join(t.testdir(), 'gone'), () => true).poll(0), undefined);
 });
 
+t.test('a failed sync names a full quota, for which Node has no words', async (t) => {
+  const dir = t.testdir({ '7.sst': Buffer.alloc(1 << 20) });
+  const error = new Error('Unknown system error -122, fsync');
+  await watchSyncs(t, Object.assign(error, { syscall: 'fsync', errno: -122 }));
+  await t.rejects(async () => new TableSync(dir, () => true).poll(0), /Disk quota exceeded/);
+});
+
 t.test('a store takes no write after a failed sync of a table', async (t) => {
   const engine = await RocksEngine.open(t.testdir());
   await watchSyncs(t, Object.assign(new Error('EIO: i/o error, fsync'), { syscall: 'fsync' }));
