@@ -250,7 +250,7 @@ export class Maintenance {
     let uploading = Promise.resolve();
     try {
       for await (const piece of piecesFrom(parts, limits.objectBytes, rest)) {
-        // The next piece is read while this one is uploaded.
+        // The next piece is read while this one is uploaded. It overwrites the previous one, whose upload must be over.
         await uploading;
         uploading = put(`${folder}${pieces}`, piece);
         uploading.catch(() => undefined);

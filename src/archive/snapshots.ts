@@ -1,6 +1,7 @@
 import { toState } from '../auth/users.js';
 import { type Part, PartEncoder, partsOf } from '../backup/snapshot-format.js';
 import { noBytes } from '../base/bytes.js';
+import { GatheredBytes } from '../base/gathered-bytes.js';
 import { version } from '../base/version.js';
 import type { NodeHandle } from '../chain/runtime.js';
 import { pagesOfState, StoredState } from '../chain/store/stored-state.js';
@@ -26,7 +27,8 @@ export function committedParts(
   const users = toState({ ...committedUsers, tokenKey: noBytes });
   const { keys } = versions.index.live;
   const check = (): void => refuseDropped(log, watermark);
-  const pages = pagesOfState(new StoredState(versions, revision), { bytesMax: pageBytes }, check);
+  const stored = new StoredState(versions, revision);
+  const pages = pagesOfState(stored, { bytesMax: pageBytes, purpose: 'snapshot' }, check);
   return (async function* (): AsyncIterable<Part> {
     yield { $case: 'begin', value: { clusterId, version: version(), strictFlags } };
     // At record level 0 the first write has the revision of the empty state.
@@ -42,19 +44,26 @@ export function committedParts(
   })();
 }
 
-/** Encodes parts into pieces of about this size. @param rest called after each part that does not end a piece */
+/**
+ * Encodes parts into pieces of about this size. Two buffers take turns, so the caller must be done with piece n before it asks for piece
+ * n + 2. A piece of small values takes seconds to fill: only full garbage collections would free a buffer of that age, and they delay writes.
+ * @param rest called after each part that does not end a piece
+ */
 export async function* piecesFrom(
   parts: AsyncIterable<Part>,
   pieceBytes: number,
   rest: () => Promise<void>,
 ): AsyncIterable<Uint8Array> {
   const encoder = new PartEncoder();
-  const chunks = [encoder.begin()];
+  let [piece, previous] = [new GatheredBytes(), new GatheredBytes()];
+  piece.add(encoder.begin());
   for await (const part of parts) {
-    chunks.push(...encoder.encode(part));
-    const bytes = chunks.reduce((sum, { length }) => sum + length, 0);
-    if (bytes >= pieceBytes || part.$case === 'end') yield Buffer.concat(chunks.splice(0));
-    else await rest();
+    for (const chunk of encoder.encode(part)) piece.add(chunk);
+    if (piece.byteLength >= pieceBytes || part.$case === 'end') {
+      yield piece.bytes;
+      [piece, previous] = [previous, piece];
+      piece.rewind();
+    } else await rest();
   }
 }
 

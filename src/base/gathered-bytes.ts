@@ -20,7 +20,7 @@ export class GatheredBytes {
     return this.#filled;
   }
 
-  /** Memory in use: at most twice the bytes so far, or `trustedBytes`. */
+  /** Memory in use: at most twice the most bytes so far, or `trustedBytes`. */
   get heldBytes(): number {
     return this.#room?.byteLength ?? 0;
   }
@@ -43,6 +43,11 @@ export class GatheredBytes {
     if (end <= this.#trustedBytes) return end;
     if (end === Number.POSITIVE_INFINITY || this.#filled === 0) return 2 * this.#filled;
     return Math.ceil(end / 2 ** Math.floor(Math.log2(end / filled)));
+  }
+
+  /** Begins again in the same memory: further chunks overwrite what `bytes` has returned. */
+  rewind(): void {
+    this.#filled = 0;
   }
 
   clear(): void {

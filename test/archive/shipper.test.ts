@@ -1,5 +1,7 @@
+import assert from 'node:assert/strict';
 import t from 'tap';
 import { newestName, parseSegment } from '../../src/archive/layout.js';
+import { readSnapshotParts } from '../../src/archive/snapshots.js';
 import { Pace } from '../../src/base/pace.js';
 import { ArchivedCluster } from './archived-cluster.js';
 
@@ -40,6 +42,28 @@ t.test('a write that the tail holds is not shipped before its commit', async (t)
   t.equal(await it.put('c'), 4);
   const next = parseSegment(it.names('/log/')[segments] ?? '');
   t.equal(next?.last.revision, 3, 'this segment left while c waited for the slow disk');
+});
+
+t.test('a piece that is sent again is not overwritten by the next ones', async (t) => {
+  const keys = [...'abcdef'];
+  const it = await ArchivedCluster.start({ objectBytes: 1, snapshotEntries: keys.length });
+  const failed = new Set<string>();
+  it.archive.faultOf = (method, name) => {
+    if (method !== 'put' || !/\/\d+$/.test(name) || failed.has(name)) return undefined;
+    failed.add(name);
+    return 'fails';
+  };
+  const before = it.names('/end-').length;
+  for (const key of keys) await it.put(key);
+  await it.until(() => it.names('/end-').length > before);
+  const snapshot = (await it.timeline()).complete.at(-1);
+  assert(snapshot !== undefined && snapshot.pieces > 2 && failed.size >= snapshot.pieces);
+  const saved: string[] = [];
+  for await (const part of readSnapshotParts(it.archive.reader(), snapshot)) {
+    if (part.$case === 'keys')
+      saved.push(...part.value.put.map(({ key }) => `${Buffer.from(key)}`));
+  }
+  t.strictSame(saved, keys.slice(0, snapshot.revision - 1));
 });
 
 t.test('a snapshot has the leases that were granted before it', async (t) => {

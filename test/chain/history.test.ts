@@ -302,8 +302,10 @@ t.test('writes fill a quarter of the cache, and misses let it grow', async (t) =
   await versions.open(ledger.watermark.index);
   t.ok(versions.bytes <= limit / 4, 'a start takes no more');
   const all = { from: noBytes, to: undefined };
-  const list = () =>
-    new StoredState(versions, ledger.revision).page(all, { limit: 150, bytesMax: limit });
+  const list = (purpose?: 'snapshot') =>
+    new StoredState(versions, ledger.revision).page(all, { limit: 150, bytesMax: limit }, purpose);
+  t.equal((await list('snapshot')).keys, 150);
+  t.ok(versions.bytes <= limit / 4, 'nor does a snapshot');
   await list();
   await list();
   const { misses } = versions;

@@ -168,7 +168,7 @@ export async function hashStored(log: EventLog, versions: VersionStore): Promise
   }
   const state = new StoredState(versions, revision);
   const check = (): void => refuseDropped(log, watermark);
-  for await (const page of pagesOfState(state, { isFromDisk: true }, check)) {
+  for await (const page of pagesOfState(state, { purpose: 'comparison' }, check)) {
     for (const [key, object] of page) tally.takeObject(key, object);
   }
   return { hash: tally.hashAt(watermark), watermark };

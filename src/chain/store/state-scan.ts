@@ -161,7 +161,8 @@ export async function readChunk(
   if (from[0] === objectPrefix[0]) {
     const last = to[0] === objectPrefix[0] ? to.subarray(1) : undefined;
     const options = { limit: limits.records, bytesMax: limits.bytes };
-    const page = await committed.state().page({ from: from.subarray(1), to: last }, options, true);
+    const range = { from: from.subarray(1), to: last };
+    const page = await committed.state().page(range, options, 'comparison');
     for (const [key, object] of page.found) {
       part.write(key, object);
       bytes += key.length + object.value.length;

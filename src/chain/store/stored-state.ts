@@ -11,7 +11,7 @@ import type {
   StateKeys,
 } from '../../data/state-read.js';
 import { noRow, type Row } from './key-index.js';
-import { damaged, keyOf, type Located, type VersionStore } from './version-store.js';
+import { damaged, keyOf, type Located, type Purpose, type VersionStore } from './version-store.js';
 
 type Objects = readonly (readonly [key: Uint8Array, object: KeyValue])[];
 
@@ -37,8 +37,11 @@ export class StoredState implements StateKeys {
     return this.#store.index.count(namesOf(range), this.revision);
   }
 
-  /** @param isFromDisk a comparison of replicas must see what the disk holds (R18) */
-  async page(range: KeyRange, options: PageOptions, isFromDisk = false): Promise<Page<Objects>> {
+  async page(
+    range: KeyRange,
+    options: PageOptions,
+    purpose: Purpose = 'list',
+  ): Promise<Page<Objects>> {
     const store = this.#store;
     const { rows } = store.index;
     const { limit, bytesMax, reverse = false, keysOnly = false } = options;
@@ -54,7 +57,7 @@ export class StoredState implements StateKeys {
     if (keysOnly) for (const [name, row] of located) store.refuseDamaged(name, row);
     const loaded = keysOnly
       ? located.map(([, row]) => rows.describe(row))
-      : await store.objects(located, isFromDisk ? 'comparison' : 'list');
+      : await store.objects(located, purpose);
     const found = located.map(([name], at) => [keyOf(name), loaded[at] as KeyValue] as const);
     return { found, keys: located.length, next: next === undefined ? undefined : keyOf(next) };
   }
@@ -249,14 +252,17 @@ const walkPage = { limit: 1_024, bytesMax: 1 << 20 };
  */
 export async function* pagesOfState(
   state: StoredState,
-  { bytesMax = walkPage.bytesMax, isFromDisk = false },
+  {
+    bytesMax = walkPage.bytesMax,
+    purpose,
+  }: { readonly bytesMax?: number; readonly purpose?: Purpose },
   check: () => void = () => undefined,
 ): AsyncIterable<Objects> {
   const options = { ...walkPage, bytesMax };
   for (let from: Uint8Array | undefined = noBytes; from !== undefined; ) {
     check();
     const range: KeyRange = { from, to: undefined };
-    const { found, next } = await state.page(range, options, isFromDisk);
+    const { found, next } = await state.page(range, options, purpose);
     yield found;
     from = next;
   }

@@ -40,10 +40,11 @@ const walkMax = 1_024;
 export type Located = readonly [name: string, row: Row];
 
 /**
- * Why values are read. Those of a list are cached only if all values fit: they would push more useful ones out. A comparison of
+ * Why values are read. Those of a list are cached only if all values fit: they would push more useful ones out. Those of a snapshot
+ * are never cached: no client has asked for them, and a growing cache causes full garbage collections. A comparison of
  * replicas must see what the keyspace holds (R18), so it uses no cache, no scan and no blob address.
  */
-export type Purpose = 'key' | 'list' | 'comparison';
+export type Purpose = 'key' | 'list' | 'snapshot' | 'comparison';
 
 interface VersionStoreOptions {
   /** Limit of the value cache; 0: no value is kept in memory. */
@@ -295,7 +296,7 @@ export class VersionStore {
       address: purpose === 'comparison' ? 0 : rows.address(row),
     }));
     if (purpose !== 'comparison') this.misses += located.length;
-    const records = await this.#read(wanted, purpose === 'list');
+    const records = await this.#read(wanted, purpose === 'list' || purpose === 'snapshot');
     if (rows !== this.index.rows) throw replaced();
     const isCached = purpose === 'key' || (purpose === 'list' && this.#cache.mayHoldAll);
     return located.map(([name, row], at) => {

@@ -20,6 +20,12 @@ export const archive: readonly Mutant[] = [
     'this.#put(segment.name, body).catch(() => undefined)',
   ),
   defect(
+    'a piece is overwritten during its upload',
+    'snapshots',
+    '[piece, previous] = [previous, piece];',
+    'previous = piece;',
+  ),
+  defect(
     'a new tail begins at its watermark',
     'shipper',
     'await this.#findEnd();',
