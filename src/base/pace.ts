@@ -39,10 +39,14 @@ export class Pace {
     this.#began = this.#clock.monotonic();
   }
 
-  /** Call this after a piece of work: rests, then begins the next one. Without `writes` the work always keeps to its share. */
-  async rest(writes = Infinity): Promise<void> {
+  /**
+   * Call this after a piece of work: rests, then begins the next one. Without `writes` the work always keeps to its share.
+   * @param shareMin raises the share for urgent work
+   */
+  async rest(writes = Infinity, shareMin = 0): Promise<void> {
+    const share = Math.max(this.#share, shareMin);
     const worked = this.#clock.monotonic() - this.#began;
-    const milliseconds = Math.min(this.#restMsMax, restMsAfter(worked, this.#share, writes));
+    const milliseconds = Math.min(this.#restMsMax, restMsAfter(worked, share, writes));
     if (milliseconds > 0 && !this.#stopped) {
       await waitAtMost(this.#clock, milliseconds, new Promise<void>((wake) => (this.#wake = wake)));
       this.#wake = undefined;

@@ -30,7 +30,7 @@ const splitMark = Uint8Array.of(0);
 /** Bytes of a gap besides the key of its record, about. A shorter value stays in the block, too. */
 const gapBytes = 16;
 /** Reading a version record costs about as much as so many bytes of its value, and one turn decodes all that was read. */
-const recordCostBytes = 1_024;
+const recordCostBytes = 4_096;
 
 export function encodeStoredBlock(block: LogBlock, versions: readonly VersionRecord[]): Uint8Array {
   const { bytes } = block;

@@ -1,6 +1,5 @@
 import t from 'tap';
 import { systemClock } from '../../src/base/clock.js';
-import { Pace } from '../../src/base/pace.js';
 import { startState } from '../../src/chain/protocol/start.js';
 import { Compaction, compactionDefault } from '../../src/chain/store/compaction.js';
 import { VersionStore } from '../../src/chain/store/version-store.js';
@@ -52,20 +51,51 @@ t.test(
   },
 );
 
-for (const fill of [1, 1.1]) {
-  t.test(`the rests of a compaction with a log of ${fill} times its bound`, async (t) => {
+for (const [name, fill, bytesPerSecond, diskRoomBytes, restsMs] of [
+  ['a compaction keeps to its share', 0.9, 10e6, 1e12, [40, 40]],
+  ['a log above its bound leaves half the time to light writes', 1.1, 10e3, 1e12, [10, 10]],
+  ['a log above its bound allows no rest under heavy writes', 1.1, 10e6, 1e12, [0, 0]],
+  ['a log above its bound allows no rest without writes', 1.1, 0, 1e12, [0, 0]],
+  ['a log above its bound allows no rest on a full disk', 1.1, 10e3, 0, [0, 0]],
+] as const) {
+  t.test(name, async (t) => {
     const failed = (error: unknown) => t.error(error);
     const { log } = await openLog({ engine: new MemoryEngine(), fatal: failed });
-    log.reset({ generation: 1, index: 1 });
     const state = startState(identityOf('b'), 1, timing, 0);
-    state.ledger.last = { generation: 1, index: fill * state.bounds.entriesMax };
+    const { ledger } = state;
+    state.space.diskRoomBytes = diskRoomBytes;
+    const clock = new ManualClock();
+    t.capture(clock, 'after', (milliseconds: number, then: () => void) => {
+      clock.stall(milliseconds);
+      return systemClock.after(0, then);
+    });
     const versions = new VersionStore(log, { cacheBytes: 0 });
-    const parts = { state, log, versions, stored: () => log.settled(), give() {}, failed };
-    const compaction = new Compaction({ ...parts, clock: systemClock }, compactionDefault);
-    const rests = t.capture(Pace.prototype, 'rest');
-    compaction.look();
-    while (compaction.isRunning) await new Promise(setImmediate);
-    t.equal(rests().length > 0, fill === 1);
+    const rests: number[] = [];
+    t.capture(log, 'read', () => []);
+    t.capture(versions, 'sweep', async function* () {
+      while (rests.length < 3) {
+        clock.stall(10);
+        if (bytesPerSecond > 0) ledger.last = { generation: 1, index: ledger.last.index + 1 };
+        const before = clock.monotonic();
+        yield 0;
+        rests.push(clock.monotonic() - before);
+      }
+    });
+    const parts = { state, log, versions, clock, stored: () => log.settled(), give() {}, failed };
+    const compaction = new Compaction(parts, compactionDefault);
+    const run = async () => {
+      compaction.dropped();
+      compaction.look();
+      while (compaction.isRunning) await new Promise(setImmediate);
+    };
+    await run();
+    log.reset({ generation: 1, index: 1 });
+    ledger.last = { generation: 1, index: fill * state.bounds.entriesMax };
+    ledger.bytes += 10 * bytesPerSecond;
+    clock.stall(10_000);
+    await run();
+    // The first slice also follows the writes that filled the log.
+    t.same(rests.slice(1), restsMs);
   });
 }
 

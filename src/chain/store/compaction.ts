@@ -73,8 +73,14 @@ interface CompactionParts {
 const retryMs = 60_000;
 /** Milliseconds of work between two rests. */
 const sliceMs = 5;
-/** No rests above this part of the log's bound. A joining member replays the log, which takes longer than a snapshot of the same size. */
+/** The work is urgent above this part of the log's bound. A joining member replays the log, which takes longer than a snapshot of the same size. */
 const restingFillMax = 1.05;
+/**
+ * Urgent work keeps to this share of the time while clients write at most so many bytes: it is still several times faster than they are.
+ * Without rests, a write waits for a slice in each of its turns, and writes pile up during a garbage collection.
+ */
+const urgentShare = 0.5;
+const lightBytesPerMs = 500;
 /** `reclaim` spares only the lists that have read a page within this many milliseconds. */
 const activeListMs = 1_000;
 /** RocksDB merges no new tables during a rewrite, and throttles writes from 20 of them on. These bytes fill 12. */
@@ -107,7 +113,7 @@ export class Compaction {
   #sweptBytes: number;
   /** The ledger's bytes at a monotonic time, and their rate before it. */
   #written = { at: -Infinity, bytes: 0, perMs: 0 };
-  /** Callers of `reclaim` that wait: the work rests only for the sake of clients' syncs. */
+  /** Callers of `reclaim` that wait: the work is urgent. */
   #hurried = 0;
   /** The oldest state that was kept when space was last freed because it was short (R31). A list may have held it. */
   #reclaimedFrom = emptyRevision;
@@ -284,11 +290,13 @@ export class Compaction {
   async #goesOn(hasBlockedSyncs = false): Promise<boolean> {
     const { state, clock } = this.#parts;
     if (clock.monotonic() >= this.#sliceEnd) {
-      const delaysWrites = hasBlockedSyncs && state.ledger.last.index > this.#indexAtSliceEnd;
+      const mayYield = state.ledger.last.index > this.#indexAtSliceEnd && !isTight(state);
       this.#indexAtSliceEnd = state.ledger.last.index;
-      const isHurried = this.#hurried > 0 && (!delaysWrites || isTight(state));
-      // Rests would let the log grow faster than it shrinks.
+      const isHurried = this.#hurried > 0 && !(hasBlockedSyncs && mayYield);
+      // Full rests would let the log grow faster than it shrinks.
       if (isHurried || this.#isOver || fillOf(state) > restingFillMax) {
+        if (mayYield && !this.#isOver && this.#written.perMs <= lightBytesPerMs)
+          await this.#pace.rest(Infinity, urgentShare);
         await nextTurn(clock);
         this.#pace.begin();
       } else await this.#pace.rest();

@@ -652,6 +652,20 @@ export const store: readonly Mutant[] = [
     '=== -referenceBytes',
   ),
   one(
+    'urgent compaction: it rests under heavy writes',
+    'R17',
+    'chain/store/compaction.ts',
+    'this.#written.perMs <= lightBytesPerMs',
+    'lightBytesPerMs > 0',
+  ),
+  one(
+    'urgent compaction: it leaves light writes no time',
+    'R17',
+    'chain/store/compaction.ts',
+    'rest(Infinity, urgentShare)',
+    'rest(0, urgentShare)',
+  ),
+  one(
     'defrag: blob files are removed without a rest',
     'R17',
     'chain/store/compaction.ts',
