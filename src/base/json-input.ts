@@ -3,6 +3,7 @@ import { type TypeCheck, TypeCompiler } from '@sinclair/typebox/compiler';
 import { type ValueError, ValueErrorType } from '@sinclair/typebox/errors';
 import { printParseErrorCode, visit } from 'jsonc-parser';
 import { KeychainError } from './errors.js';
+import { forEachName, parseExactly } from './json-text.js';
 import { nearestName } from './nearest-name.js';
 
 /*
@@ -34,7 +35,7 @@ const depthMax = 64;
 export function parseJson(text: string, wording: Wording = {}): unknown {
   let why = 'it has a duplicate member';
   try {
-    const value: unknown = JSON.parse(text);
+    const value = parseExactly(text);
     // JSON.parse keeps the last one of duplicate members, so the value then has fewer than the text.
     if (membersOfValue(value, 0) === membersOfText(text)) return value;
   } catch (error) {
@@ -55,23 +56,12 @@ function membersOfValue(value: unknown, depth: number): number {
   return count;
 }
 
-/** Counts the colons outside the strings of valid JSON. */
 function membersOfText(text: string): number {
   let count = 0;
-  for (let at = 0; at < text.length; at += 1) {
-    if (text[at] === ':') count += 1;
-    else if (text[at] === '"') {
-      do at = text.indexOf('"', at + 1);
-      while (isEscaped(text, at));
-    }
-  }
+  forEachName(text, () => {
+    count += 1;
+  });
   return count;
-}
-
-function isEscaped(text: string, at: number): boolean {
-  let backslashes = 0;
-  while (text[at - backslashes - 1] === '\\') backslashes += 1;
-  return backslashes % 2 === 1;
 }
 
 function throwFirstFault(text: string, wording: Wording): void {

@@ -1,6 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import { asBuffer, toHex } from '../base/bytes.js';
 import { badRequest, KeychainError } from '../base/errors.js';
+import { parseExactly } from '../base/json-text.js';
 import { bytesOf } from '../data/transaction.js';
 import { checkedMethods } from './checked-methods.js';
 import type { KeychainClient, Schema, SchemaIssue, TypedView } from './keychain-client.js';
@@ -22,7 +23,7 @@ interface Format {
 
 export const jsonFormat: Format = {
   name: 'JSON',
-  parse: JSON.parse,
+  parse: parseExactly,
   print: (value) => JSON.stringify(value, lossless),
 };
 export const textFormat: Format = { name: 'text', parse: (text) => text, print: (value) => value };

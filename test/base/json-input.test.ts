@@ -2,6 +2,7 @@ import { deepStrictEqual, throws } from 'node:assert';
 import fc from 'fast-check';
 import t from 'tap';
 import { parseJson } from '../../src/base/json-input.js';
+import { jsonFormat } from '../../src/client/views.js';
 
 const seed = Number(process.env['SEED'] ?? Date.now() % 2 ** 31);
 t.comment(`SEED=${seed}`);
@@ -24,8 +25,12 @@ function holds<Arguments>(property: fc.IProperty<Arguments>): void {
   t.doesNotThrow(() => fc.assert(property, { seed, numRuns: 500 }));
 }
 
-// Valid JSON is read as JSON.parse reads it.
-holds(fc.property(documents, (text) => deepStrictEqual(parseJson(text), JSON.parse(text))));
+// Valid JSON gives back the value that it was written from.
+holds(
+  fc.property(values, fc.nat(2), (value, indent) =>
+    deepStrictEqual(parseJson(JSON.stringify(value, undefined, indent)), structuredClone(value)),
+  ),
+);
 
 // A duplicate member is found at its place, wherever it stands.
 holds(
@@ -61,4 +66,17 @@ t.test('a name is the same with escapes, and nesting ends at 64 levels', async (
   const nested = (depth: number): string => '['.repeat(depth) + ']'.repeat(depth);
   t.ok(parseJson(nested(64)));
   for (const depth of [65, 100_000]) t.throws(() => parseJson(nested(depth)), /column 65$/);
+});
+
+t.test('a name with an escape is not taken for a name of an earlier object', async (t) => {
+  for (const parse of [parseJson, jsonFormat.parse]) {
+    const texts = ['\\', '"', '\n'].map((name) => `{"first":1,${JSON.stringify(name)}:2}`);
+    texts.push('{"__proto__":{"b":[{"7":null}]},"\\t":"\\":"}');
+    t.strictSame(
+      texts.map((text) => parse(text)).map((value) => JSON.stringify(value)),
+      texts,
+    );
+  }
+  t.ok(parseJson('{"\\"":{},"\\\\":{}}'));
+  t.throws(() => parseJson('{"\\"":{},"\\"":{}}'), /given twice/);
 });

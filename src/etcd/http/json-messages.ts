@@ -15,6 +15,7 @@ import { assert } from '../../base/assert.js';
 import { noBytes, toBase64 } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { parseJson } from '../../base/json-input.js';
+import { parseExactly } from '../../base/json-text.js';
 import { descriptors } from '../../gen/etcdserverpb/descriptors.js';
 import { EtcdError } from '../errors.js';
 
@@ -45,7 +46,7 @@ export function encodeRequest(path: string, json: string): Uint8Array {
     // Errors name their place in the text as it was sent.
     const parsed = parseJson(json || '{}');
     const quoted = withLongNumbersQuoted(json);
-    const value = (quoted === json ? parsed : JSON.parse(quoted)) as JsonValue;
+    const value = (quoted === json ? parsed : parseExactly(quoted)) as JsonValue;
     return toBinary(input, fromJson(input, value, { ignoreUnknownFields: true }));
   } catch (thrown) {
     throw new EtcdError(status.INVALID_ARGUMENT, KeychainError.from(thrown).message);

@@ -1,0 +1,53 @@
+/*
+ * JSON.parse of Node 24.21 can misread a member name that has an escape. After {"a":1,"\\":1}, it reads {"a":1,"\"":1} with the names of
+ * the first object. Strings that are not names are read correctly.
+ */
+
+/** JSON.parse for text in which users choose the member names. */
+export function parseExactly(text: string): unknown {
+  const value: unknown = JSON.parse(text);
+  if (!text.includes('\\')) return value;
+  let hasEscapedName = false;
+  forEachName(text, (start, end) => {
+    hasEscapedName ||= text.slice(start, end).includes('\\');
+  });
+  return hasEscapedName ? parseWithAliases(text) : value;
+}
+
+/** Visits the member names of valid JSON. The offsets include the quotes. */
+export function forEachName(text: string, visit: (start: number, end: number) => void): void {
+  let start = 0;
+  let end = 0;
+  for (let at = 0; at < text.length; at += 1) {
+    if (text[at] === ':') visit(start, end);
+    else if (text[at] === '"') {
+      start = at;
+      do at = text.indexOf('"', at + 1);
+      while (isEscaped(text, at));
+      end = at + 1;
+    }
+  }
+}
+
+function isEscaped(text: string, at: number): boolean {
+  let backslashes = 0;
+  while (text[at - backslashes - 1] === '\\') backslashes += 1;
+  return backslashes % 2 === 1;
+}
+
+/** Parses each name as a string of its own, and the rest with aliases in place of the names. */
+function parseWithAliases(text: string): unknown {
+  const names = new Map<string, string>();
+  let aliased = '';
+  let copied = 0;
+  forEachName(text, (start, end) => {
+    const alias = `n${names.size}`;
+    names.set(alias, JSON.parse(text.slice(start, end)));
+    aliased += `${text.slice(copied, start)}"${alias}"`;
+    copied = end;
+  });
+  return JSON.parse(aliased + text.slice(copied), (_alias, value: unknown) => {
+    if (typeof value !== 'object' || value === null || Array.isArray(value)) return value;
+    return Object.fromEntries(Object.entries(value).map(([alias, it]) => [names.get(alias), it]));
+  });
+}
