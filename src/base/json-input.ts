@@ -10,7 +10,7 @@ import { nearestName } from './nearest-name.js';
  * The one reader of JSON that users write: request bodies, transactions, import lines and the config file. It refuses what
  * would be ignored or misread: without its condition a write always runs, and without its ends a range has all keys.
  *
- * Valid input passes JSON.parse and a compiled TypeBox check. Only wrong input is read a second time, to say where it is
+ * Valid input passes `parseExactly` and a compiled TypeBox check. Only wrong input goes to jsonc-parser, to say where it is
  * wrong. The libraries take a while to load, so client commands import this module only when they need it.
  */
 
