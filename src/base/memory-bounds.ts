@@ -82,6 +82,7 @@ export function boundsFor(limitBytes: number) {
     backupChanges: { what: 'writes made during a backup', each: 16 * MiB },
     logLines: { what: 'unwritten log lines', all: MiB },
     recentBlocks: { what: 'cache of the newest writes', all: 4 * MiB },
+    logSummaries: { what: 'summaries of the log, for compactions', all: scaled(16, 2) },
     writeBuffers: { what: 'write buffers of the store', all: Math.min(32 * MiB, scaled(64, 16)) },
     valueCache: { what: 'value cache, by default', all: Math.min(limitBytes / 4, 2_048 * MiB) },
   } as const satisfies Record<string, MemoryBound>;

@@ -63,6 +63,7 @@ import { Reads } from './requests/reads.js';
 import { Writes } from './requests/writes.js';
 import { Compaction, type CompactionOptions, compactionDefault } from './store/compaction.js';
 import { Installer } from './store/install.js';
+import { LogSummaries } from './store/log-summaries.js';
 import { CommitChanges, NodeLog, SeenViews } from './store/node-log.js';
 import { remember } from './store/node-store.js';
 import { Scrubber } from './store/scrub.js';
@@ -227,7 +228,8 @@ export class NodeHandle {
     this.removed = new Promise((resolve) => {
       this.#onRemoved = resolve;
     });
-    this.#changes = new CommitChanges(log, versions);
+    const summaries = new LogSummaries(pace.bounds);
+    this.#changes = new CommitChanges(log, versions, summaries);
     this.#hasher = new StoreHasher(log, versions, stored);
     this.#views = new SeenViews(state, log, (view) => {
       give({ type: 'ViewPersisted', view, now: now() });
@@ -246,7 +248,10 @@ export class NodeHandle {
     this.links = new Links(parts, watch.dialer(options.links, pings.follow), this.#hops);
     const probing = { dialer: options.probes, memory: this.#meter.links, vitals: this.#vitals };
     this.#probes = new LinkProbes({ state, clock, ...probing });
-    this.#compaction = new Compaction({ ...parts, failed: this.#compactionFailed }, pace);
+    this.#compaction = new Compaction(
+      { ...parts, summaries, failed: this.#compactionFailed },
+      pace,
+    );
     this.#scrubber = new Scrubber(parts);
     this.#installer = new Installer({
       ...parts,

@@ -1,5 +1,6 @@
 import t from 'tap';
 import { toMapKey } from '../../src/base/bytes.js';
+import { emptyLedger } from '../../src/chain/ledger/fold.js';
 import { CommitChanges, storeDelayMs, unstoredEntriesMax } from '../../src/chain/store/node-log.js';
 import { watermarkKey } from '../../src/chain/store/node-store.js';
 import { VersionStore } from '../../src/chain/store/version-store.js';
@@ -38,7 +39,12 @@ async function openChanges() {
     };
     changes.object(key, version);
     changes.committed(
-      { watermark: { generation: 1, index: revision }, historyFrom: 1, committedRevision: 0 },
+      {
+        ...emptyLedger(),
+        watermark: { generation: 1, index: revision },
+        historyFrom: 1,
+        committedRevision: 0,
+      },
       now,
     );
   };
@@ -102,7 +108,12 @@ t.test('an outcome that is forgotten before it is stored, is not stored', async 
   changes.outcome(client, 2, outcome);
   changes.outcome(client, 1, undefined);
   changes.committed(
-    { watermark: { generation: 1, index: 2 }, historyFrom: 1, committedRevision: 0 },
+    {
+      ...emptyLedger(),
+      watermark: { generation: 1, index: 2 },
+      historyFrom: 1,
+      committedRevision: 0,
+    },
     0,
   );
   changes.store();
@@ -110,7 +121,12 @@ t.test('an outcome that is forgotten before it is stored, is not stored', async 
   t.equal(kinds(batches[0]), 'put m,put m,put s');
   changes.outcome(client, 2, undefined);
   changes.committed(
-    { watermark: { generation: 1, index: 3 }, historyFrom: 1, committedRevision: 0 },
+    {
+      ...emptyLedger(),
+      watermark: { generation: 1, index: 3 },
+      historyFrom: 1,
+      committedRevision: 0,
+    },
     0,
   );
   changes.store();
@@ -123,14 +139,24 @@ t.test('an outcome that was forgotten and came again, stays', async (t) => {
   const outcome = { revision: 1, generation: 1, existed: false, index: 0, fingerprint: 0 };
   changes.outcome(client, 1, outcome);
   changes.committed(
-    { watermark: { generation: 1, index: 1 }, historyFrom: 1, committedRevision: 0 },
+    {
+      ...emptyLedger(),
+      watermark: { generation: 1, index: 1 },
+      historyFrom: 1,
+      committedRevision: 0,
+    },
     0,
   );
   changes.store();
   changes.outcome(client, 1, undefined);
   changes.outcome(client, 1, { ...outcome, revision: 2 });
   changes.committed(
-    { watermark: { generation: 1, index: 2 }, historyFrom: 1, committedRevision: 0 },
+    {
+      ...emptyLedger(),
+      watermark: { generation: 1, index: 2 },
+      historyFrom: 1,
+      committedRevision: 0,
+    },
     0,
   );
   changes.store();

@@ -2,6 +2,7 @@ import t from 'tap';
 import { systemClock } from '../../src/base/clock.js';
 import { startState } from '../../src/chain/protocol/start.js';
 import { Compaction, compactionDefault } from '../../src/chain/store/compaction.js';
+import { LogSummaries } from '../../src/chain/store/log-summaries.js';
 import { VersionStore } from '../../src/chain/store/version-store.js';
 import { BlobEngine } from '../../src/log/blob-engine.js';
 import { del, put } from '../../src/log/engine.js';
@@ -12,6 +13,8 @@ import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 import { identityOf } from '../../tools/lab/chain/pure-node.js';
 import { ManualClock } from '../support/manual-clock.js';
 import { timing } from '../support/pure-cluster.js';
+
+const summaries = new LogSummaries(compactionDefault.bounds);
 
 t.test(
   'a log that can not be read for want of a file handle is made shorter later, a damaged one never',
@@ -33,7 +36,16 @@ t.test(
       state.ledger.bytes = 1 << 30;
       const versions = new VersionStore(log, { cacheBytes: 0 });
       const failed = (error: unknown): void => void told.push(String(error));
-      const parts = { state, log, versions, clock, stored: () => log.settled(), give() {}, failed };
+      const parts = {
+        state,
+        log,
+        versions,
+        summaries,
+        clock,
+        stored: () => log.settled(),
+        give() {},
+        failed,
+      };
       const compaction = new Compaction(parts, compactionDefault);
       const look = async (): Promise<void> => {
         compaction.look();
@@ -81,7 +93,16 @@ for (const [name, fill, bytesPerSecond, diskRoomBytes, restsMs] of [
         rests.push(clock.monotonic() - before);
       }
     });
-    const parts = { state, log, versions, clock, stored: () => log.settled(), give() {}, failed };
+    const parts = {
+      state,
+      log,
+      versions,
+      summaries,
+      clock,
+      stored: () => log.settled(),
+      give() {},
+      failed,
+    };
     const compaction = new Compaction(parts, compactionDefault);
     const run = async () => {
       compaction.dropped();
@@ -110,7 +131,16 @@ t.test('the rewrite of a large store waits until clients write little', async (t
   const rewrites = t.capture(log, 'reclaim');
   let now = 0;
   const clock = Object.create(systemClock, { monotonic: { value: () => now } });
-  const parts = { state, log, versions, stored: () => log.settled(), give() {}, failed, clock };
+  const parts = {
+    state,
+    log,
+    versions,
+    summaries,
+    stored: () => log.settled(),
+    give() {},
+    failed,
+    clock,
+  };
   const compaction = new Compaction(parts, compactionDefault);
   const rewritesAfter = async (bytes: number) => {
     now += 10_000;
@@ -140,7 +170,15 @@ t.test(
     versions.index.bytes = 10e9;
     versions.index.live.bytes = 10e9;
     const collections = t.capture(log, 'collect');
-    const parts = { state, log, versions, stored: () => log.settled(), give() {}, failed };
+    const parts = {
+      state,
+      log,
+      versions,
+      summaries,
+      stored: () => log.settled(),
+      give() {},
+      failed,
+    };
     const compaction = new Compaction({ ...parts, clock: systemClock }, compactionDefault);
     const collectionsAfter = async (sweptBytes: number) => {
       t.capture(versions, 'sweep', () => [sweptBytes]);
@@ -190,7 +228,16 @@ for (const [name, diskRoomBytes, writes, gapsMs] of [
     const state = startState(identityOf('b'), 1, timing, 0);
     state.space.diskRoomBytes = diskRoomBytes;
     const versions = new VersionStore(log, { cacheBytes: 0 });
-    const parts = { state, log, versions, clock, stored: () => log.settled(), give() {}, failed };
+    const parts = {
+      state,
+      log,
+      versions,
+      summaries,
+      clock,
+      stored: () => log.settled(),
+      give() {},
+      failed,
+    };
     await new Compaction(parts, compactionDefault).reclaim();
     t.same(
       removedAt.slice(1).map((at, i) => at - (removedAt[i] ?? 0)),

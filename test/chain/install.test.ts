@@ -1,5 +1,6 @@
 import { firstValueFrom, Subject } from 'rxjs';
 import t, { type Test } from 'tap';
+import { emptyLedger } from '../../src/chain/ledger/fold.js';
 import { chunkOf } from '../../src/chain/store/base.js';
 import { Installer } from '../../src/chain/store/install.js';
 import { CommitChanges } from '../../src/chain/store/node-log.js';
@@ -30,7 +31,12 @@ async function committed(t: Test) {
   };
   changes.object(key, version);
   changes.committed(
-    { watermark: { generation: 1, index: 1 }, historyFrom: 1, committedRevision: 0 },
+    {
+      ...emptyLedger(),
+      watermark: { generation: 1, index: 1 },
+      historyFrom: 1,
+      committedRevision: 0,
+    },
     0,
   );
   const inputs = new Subject<void>();

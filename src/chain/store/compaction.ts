@@ -1,32 +1,25 @@
-import { fromMapKey, noBytes, toMapKey } from '../../base/bytes.js';
 import { type Clock, nextTurn } from '../../base/clock.js';
 import { memoryBounds } from '../../base/memory-bounds.js';
 import { Pace } from '../../base/pace.js';
 import { deletedRangesOf, leap } from '../../data/records.js';
-import { type Envelope, SnapshotBase } from '../../gen/keychaindb/v1/log.js';
+import type { EntryId, Envelope } from '../../gen/keychaindb/v1/log.js';
 import { type EventLog, isDamage, type LogBlock } from '../../log/event-log.js';
 import { blockPrefix, blocksBetween, rangeOfPrefix, versionPrefix } from '../../log/keys.js';
-import { cutAfter } from '../ledger/epoch-ranges.js';
-import {
-  commitThrough,
-  decodeEntry,
-  emptyRevision,
-  revisionOf,
-  sortExpired,
-  stageBlock,
-} from '../ledger/fold.js';
+import { decodeEntry, emptyRevision, revisionOf } from '../ledger/fold.js';
 import type { Ledger } from '../ledger/ledger.js';
-import type { LogBounds } from '../ledger/log-range.js';
+import type { LogBounds, LogMark } from '../ledger/log-range.js';
 import type { ChainInput } from '../protocol/inputs.js';
 import { logBoundsDefault } from '../protocol/limits.js';
 import { fillOf, isBaseDue, isWorthBase } from '../protocol/retention.js';
 import { canRewrite, isTight } from '../protocol/space.js';
 import type { NodeState } from '../protocol/state.js';
 import { servesIn } from '../protocol/views.js';
-import { chunkBytesMax, deleteRecords, readWholeBase, recordBase, type WholeBase } from './base.js';
+import { chunkBytesMax, deleteRecords, readWholeBase, recordBase } from './base.js';
+import { BaseBuilder } from './base-builder.js';
 import { compactionShareDefault } from './limits.js';
-import { type CommittedPart, RecordChanges } from './node-log.js';
-import { ledgerAt, rememberRecord } from './node-store.js';
+import type { LogSummaries } from './log-summaries.js';
+import type { CommittedPart } from './node-log.js';
+import { StateHash } from './state-hash.js';
 import { holdMs, type VersionStore } from './version-store.js';
 
 /*
@@ -62,6 +55,7 @@ interface CompactionParts {
   readonly state: NodeState;
   readonly log: EventLog;
   readonly versions: VersionStore;
+  readonly summaries: LogSummaries;
   readonly clock: Clock;
   /** Resolves when everything that is committed by now is in the store. */
   readonly stored: () => Promise<void>;
@@ -104,6 +98,8 @@ export class Compaction {
   #ledger: Ledger;
   /** The ledger counts bytes from this entry on. The bytes before it are an estimate. */
   #countedFrom: number;
+  /** Of the ledger that the start has loaded, until a fold gives the same. Summaries would carry its damage into the base. */
+  #unverifiedHash: string | undefined;
   /** The ledger as it was at the last attempt at a base. */
   #tried = { historyFrom: 0, bytes: 0, index: 0 };
   #hasDropped = true;
@@ -124,6 +120,7 @@ export class Compaction {
     this.#pace = new Pace(parts.clock, options.share);
     this.#ledger = parts.state.ledger;
     this.#countedFrom = this.#ledger.watermark.index;
+    this.#unverifiedHash = new StateHash().with(this.#ledger);
     // An earlier process has swept at least this much.
     const usedBytes = parts.versions.index.bytes + this.#ledger.stagedBytes;
     this.#sweptBytes = Math.max(0, parts.log.blobBytes - usedBytes);
@@ -263,6 +260,7 @@ export class Compaction {
     if (this.#ledger !== state.ledger) {
       this.#ledger = state.ledger;
       this.#countedFrom = 0;
+      this.#unverifiedHash = undefined;
     }
     if (isDue && !this.#isOver) await this.#moveBase(isAll);
     if (this.#hasDropped && !this.#isOver) await this.#deleteDropped();
@@ -306,55 +304,87 @@ export class Compaction {
   }
 
   async #moveBase(isAll: boolean): Promise<void> {
-    const { state, log, clock, stored, give } = this.#parts;
+    const { log, summaries, clock, stored, give } = this.#parts;
     const committed = {
       ...this.#ledger,
       historyFrom: this.#keptFrom(isAll ? activeListMs : holdMs),
     };
     const { watermark, historyFrom } = committed;
     this.#tried = { historyFrom, bytes: committed.bytes, index: watermark.index };
-    let { bytes } = state.kept.base;
     await stored();
     const old = await readWholeBase(log);
-    const folded = ledgerAt(old?.base);
-    folded.epochRanges = cutAfter(this.#ledger.epochRanges, folded.last.index);
-    for (const [at, { key, value }] of (old?.records ?? []).entries()) {
-      if (at % 256 === 0 && !(await this.#goesOn())) return;
-      rememberRecord(folded, key, value);
-    }
-    if (this.#isOver) return;
-    sortExpired(folded);
-    const changes = new RecordChanges();
-    const from = folded.last.index;
-    for await (const block of log.read(folded.last)) {
-      if (!(await this.#goesOn())) return;
-      if (!this.#isBeforeHistory(block, folded, committed, isAll)) break;
-      if (!isAll && this.#isInTail(block, bytes)) break;
-      stageBlock(folded, block);
-      commitThrough(folded, block.end, changes);
-      bytes = block.end.index === this.#countedFrom ? 0 : bytes + block.bytes.length;
-    }
-    if (!this.#isOver && this.#isSaveDueBefore(folded.last.index)) await this.#saveIndex();
-    if (this.#isOver || folded.last.index === from) return;
-    const records = recordBase(baseOf(folded, old, changes), old?.base, this.#options.chunkBytes);
+    const next = new BaseBuilder(this.#ledger.epochRanges, () => this.#goesOn());
+    if (!(await next.begin(old)) || this.#isOver) return;
+    const from = next.at.index;
+    const base = await this.#advance(next, committed, isAll);
+    if (base === undefined) return;
+    if (!this.#isOver && this.#isSaveDueBefore(base.id.index)) await this.#saveIndex();
+    if (this.#isOver || base.id.index === from) return;
+    const whole = await next.finish();
+    if (whole === undefined || this.#isOver) return;
+    const records = recordBase(whole, old?.base, this.#options.chunkBytes);
     log.record(records, { sync: true });
     await log.settled();
     if (this.#isOver) return;
-    const base = { id: folded.last, bytes, revision: folded.revision };
+    summaries.dropBefore(base.id.index);
     give({ type: 'BaseWritten', base, now: clock.monotonic() });
+  }
+
+  /** Folds the log until its summaries may be used, applies them, and folds the rest. Undefined: the run is over. */
+  async #advance(
+    next: BaseBuilder,
+    committed: CommittedPart,
+    isAll: boolean,
+  ): Promise<LogMark | undefined> {
+    const { state, log, summaries } = this.#parts;
+    let { bytes } = state.kept.base;
+    /** False: the fold has ended before the condition was met. */
+    const foldUntil = async (isMet: () => boolean): Promise<boolean> => {
+      for await (const block of log.read(next.at)) {
+        if (!(await this.#goesOn())) break;
+        if (next.at.index === this.#countedFrom && next.hash === this.#unverifiedHash)
+          this.#unverifiedHash = undefined;
+        if (isMet()) return true;
+        if (!this.#isBeforeHistory(block, next.revision, committed, isAll)) break;
+        if (!isAll && this.#isInTail(block.end, bytes + block.bytes.length)) break;
+        next.fold(block);
+        bytes = block.end.index === this.#countedFrom ? 0 : bytes + block.bytes.length;
+      }
+      return false;
+    };
+    const usable = summaries.all
+      .filter(({ end }) => end.revision < committed.historyFrom)
+      .filter(({ end }) => isAll || !this.#isInTail(end.id, end.bytes));
+    const starts = new Set(usable.map(({ after }) => after));
+    if (await foldUntil(() => starts.has(next.at.index) && this.#mayUseSummaries())) {
+      const rest = usable.filter(({ after }) => after >= next.at.index);
+      if (!(await next.apply(rest, log))) return undefined;
+      bytes = rest.at(-1)?.end.bytes ?? bytes;
+      await foldUntil(() => false);
+    }
+    return this.#isOver ? undefined : { id: next.at, bytes, revision: next.revision };
+  }
+
+  /** A fold also checks the log before it is dropped (R18). Only a full log or a waiting caller is worth omitting that check. */
+  #mayUseSummaries(): boolean {
+    const { state } = this.#parts;
+    const { damage, suspicion, disputes } = state.findings;
+    const isInDoubt = damage !== undefined || suspicion !== undefined || disputes.length > 0;
+    if (isInDoubt || this.#unverifiedHash !== undefined) return false;
+    return this.#hurried > 0 || fillOf(state) > 1;
   }
 
   /** A watch may begin with the first revision of history, so the log keeps the writes of that revision (R24). */
   #isBeforeHistory(
     block: LogBlock,
-    before: Ledger,
+    revisionBefore: number,
     committed: CommittedPart,
     isAll: boolean,
   ): boolean {
     const { watermark, historyFrom, committedRevision } = committed;
     const revision = revisionOf(block.entries.at(-1) ?? block.end);
     if (block.end.index > watermark.index || revision > historyFrom) return false;
-    const isWritten = revision > before.revision && revision - before.revision < leap;
+    const isWritten = revision > revisionBefore && revision - revisionBefore < leap;
     if (revision < historyFrom || !isWritten) return true;
     if (historyFrom < committedRevision) return false;
     // Entries that change no key may fill the log after the newest revision. And deleted values must not wait for another write.
@@ -362,11 +392,11 @@ export class Compaction {
   }
 
   /** The end of the log stays for a follower that was away, as far as it costs less than a snapshot would. */
-  #isInTail({ end, bytes: { length } }: LogBlock, bytesBefore: number): boolean {
+  #isInTail(end: EntryId, bytesThrough: number): boolean {
     const { bytesMax, entriesMax } = this.#options.bounds;
     const tailBytes = Math.min(bytesMax, this.#parts.versions.index.live.bytes) / 4;
     const { bytes, last } = this.#ledger;
-    return bytes - bytesBefore - length < tailBytes && last.index - end.index < entriesMax / 4;
+    return bytes - bytesThrough < tailBytes && last.index - end.index < entriesMax / 4;
   }
 
   async #deleteDropped(): Promise<void> {
@@ -402,26 +432,4 @@ function frees(entry: Envelope, isAll: boolean): boolean {
   const { record, writes } = decodeEntry(entry);
   if (deletedRangesOf(record).length > 0) return true;
   return isAll && writes.some(({ value, isChange }) => value === undefined && isChange);
-}
-
-function baseOf(folded: Ledger, old: WholeBase | undefined, changes: RecordChanges): WholeBase {
-  const values = new Map(old?.records.map(({ key, value }) => [toMapKey(key), value]));
-  for (const op of changes.take()) {
-    if (op.type === 'put') values.set(toMapKey(op.key), op.value);
-    else values.delete(toMapKey(op.key));
-  }
-  const sorted = [...values].sort(([a], [b]) => (a < b ? -1 : 1));
-  const { last: at, lastAt: time, revision, epochRanges, sessions } = folded;
-  return {
-    base: {
-      ...SnapshotBase.decode(noBytes),
-      at,
-      time,
-      clockOffsetMs: folded.clockOffsetMs,
-      revision,
-      epochRanges,
-      sessions: sessions.size,
-    },
-    records: sorted.map(([name, value]) => ({ key: fromMapKey(name), value })),
-  };
 }

@@ -1,28 +1,19 @@
-import { toState, type Users } from '../../auth/users.js';
-import { fromMapKey, toHex, toMapKey } from '../../base/bytes.js';
+import { toHex } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { encoded } from '../../base/message-writer.js';
 import type { EventStore } from '../../flow/loop.js';
-import { AuthState } from '../../gen/keychaindb/v1/auth.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
-import {
-  Outcome,
-  ProlongedToken,
-  SessionRecord,
-  StoredLease,
-  Version,
-} from '../../gen/keychaindb/v1/log.js';
 import { StoredFindings } from '../../gen/keychaindb/v1/store.js';
-import { del, put, type WriteOp } from '../../log/engine.js';
+import { put, type WriteOp } from '../../log/engine.js';
 import type { EventLog } from '../../log/event-log.js';
-import { leaseKey, outcomeKey, sessionPrefix, tokenRecordKey, usersKey } from '../../log/keys.js';
 import { beginsAt } from '../ledger/epoch-ranges.js';
-import type { Ledger, StagedDeletion, StagedVersion, StoreChanges } from '../ledger/ledger.js';
+import type { Ledger, StagedDeletion, StagedVersion } from '../ledger/ledger.js';
 import type { ChainEvent } from '../protocol/events.js';
 import { storedOf } from '../protocol/findings.js';
 import type { ChainEffect } from '../protocol/inputs.js';
 import type { NodeState } from '../protocol/state.js';
 import { servesIn } from '../protocol/views.js';
+import type { LogSummaries } from './log-summaries.js';
 import {
   findingsKey,
   readLeaseMaxKey,
@@ -31,6 +22,7 @@ import {
   recordWatermark,
   servedKey,
 } from './node-store.js';
+import { RecordChanges } from './record-changes.js';
 import { putVersions, versionRecordsOf } from './version-record.js';
 import type { VersionStore } from './version-store.js';
 
@@ -137,67 +129,6 @@ function putNumber(key: Uint8Array, number: number): WriteOp {
   return put(key, Buffer.from(String(number)));
 }
 
-const sessionsName = toMapKey(sessionPrefix);
-
-/** Collects what commits change in users, tokens, leases and sessions. A record that is forgotten again, as most outcomes are, is never written. */
-export class RecordChanges implements StoreChanges {
-  #outcomes = new Map<string, { recorded: Map<number, Outcome>; forgotten: Set<number> }>();
-  /** The other records by their keys, each with the function that encodes it; undefined: it is deleted. */
-  #records = new Map<string, (() => Uint8Array) | undefined>();
-
-  outcome(clientId: string, seq: number, outcome: Outcome | undefined): void {
-    let changes = this.#outcomes.get(clientId);
-    if (changes === undefined) {
-      changes = { recorded: new Map(), forgotten: new Set() };
-      this.#outcomes.set(clientId, changes);
-    }
-    if (outcome !== undefined) changes.recorded.set(seq, outcome);
-    else if (!changes.recorded.delete(seq)) changes.forgotten.add(seq);
-  }
-
-  session(clientId: string, record: SessionRecord | undefined): void {
-    this.#records.set(sessionsName + clientId, record && (() => encoded(SessionRecord, record)));
-  }
-
-  lease(id: string, lease: StoredLease | undefined): void {
-    this.#records.set(toMapKey(leaseKey(id)), lease && (() => encoded(StoredLease, lease)));
-  }
-
-  attached(id: string, key: Uint8Array, version: Version | undefined): void {
-    this.#records.set(toMapKey(leaseKey(id, key)), version && (() => encoded(Version, version)));
-  }
-
-  token(id: string, expiresAt: number | undefined): void {
-    const token = expiresAt === undefined ? undefined : { id, expiresAt };
-    this.#records.set(
-      toMapKey(tokenRecordKey(id)),
-      token && (() => encoded(ProlongedToken, token)),
-    );
-  }
-
-  users(users: Users): void {
-    this.#records.set(toMapKey(usersKey), () => encoded(AuthState, toState(users)));
-  }
-
-  /** Returns the changes, and forgets them. */
-  take(): readonly WriteOp[] {
-    const ops: WriteOp[] = [];
-    for (const [client, { recorded, forgotten }] of this.#outcomes) {
-      const id = fromMapKey(client);
-      // An outcome that was forgotten and recorded again stays.
-      for (const seq of forgotten) if (!recorded.has(seq)) ops.push(del(outcomeKey(id, seq)));
-      for (const [seq, it] of recorded) ops.push(put(outcomeKey(id, seq), encoded(Outcome, it)));
-    }
-    for (const [name, encode] of this.#records) {
-      ops.push(encode === undefined ? del(fromMapKey(name)) : put(fromMapKey(name), encode()));
-    }
-    // A cleared map would keep its former entries alive until the next full garbage collection.
-    this.#outcomes = new Map();
-    this.#records = new Map();
-    return ops;
-  }
-}
-
 /** The part of a ledger that is stored with the watermark. */
 export type CommittedPart = Pick<Ledger, 'watermark' | 'historyFrom' | 'committedRevision'>;
 
@@ -209,17 +140,19 @@ export type CommittedPart = Pick<Ledger, 'watermark' | 'historyFrom' | 'committe
 export class CommitChanges extends RecordChanges {
   readonly #log: EventLog;
   readonly #versions: VersionStore;
-  #committed: CommittedPart | undefined;
+  readonly #summaries: LogSummaries | undefined;
+  #committed: (CommittedPart & { readonly bytes: number }) | undefined;
   /** Monotonic milliseconds of the oldest commit that waits. */
   #since = 0;
   #storedIndex = 0;
   /** The log has changes that wait for the batch of a block. */
   #awaitsBlock = false;
 
-  constructor(log: EventLog, versions: VersionStore) {
+  constructor(log: EventLog, versions: VersionStore, summaries?: LogSummaries) {
     super();
     this.#log = log;
     this.#versions = versions;
+    this.#summaries = summaries;
   }
 
   object(key: Uint8Array, version: StagedVersion, mapKey?: string): void {
@@ -231,9 +164,10 @@ export class CommitChanges extends RecordChanges {
   }
 
   /** The changes since the last call are committed: everything through the watermark. */
-  committed({ watermark, historyFrom, committedRevision }: CommittedPart, now: number): void {
+  committed(ledger: Ledger, now: number): void {
+    const { watermark, historyFrom, committedRevision, bytes, stagedBytes } = ledger;
     if (this.#committed === undefined) this.#since = now;
-    this.#committed = { watermark, historyFrom, committedRevision };
+    this.#committed = { watermark, historyFrom, committedRevision, bytes: bytes - stagedBytes };
   }
 
   /** True: so many changes wait that the next `look` stores them before their time. */
@@ -251,7 +185,8 @@ export class CommitChanges extends RecordChanges {
   /** Hands everything to the log, to be written with its next batch. */
   store(): void {
     if (this.#committed === undefined) return;
-    const { watermark, historyFrom, committedRevision } = this.#committed;
+    const { watermark, historyFrom, committedRevision, bytes } = this.#committed;
+    this.#summaries?.add(this, { id: watermark, bytes, revision: committedRevision });
     const mark = recordWatermark(watermark, historyFrom, committedRevision);
     const tally = this.#versions.recordTally(watermark.index);
     this.#log.record([...this.take(), mark, tally], { sync: false, waits: true });
@@ -269,6 +204,7 @@ export class CommitChanges extends RecordChanges {
   /** The content of the store is being replaced, or a step has failed: the changes don't count. */
   forgetAll(): void {
     this.take();
+    this.#summaries?.clear();
     this.#committed = undefined;
     this.#storedIndex = 0;
   }

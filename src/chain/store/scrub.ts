@@ -142,7 +142,7 @@ export class Scrubber {
     } else if (outcome instanceof KeychainError) {
       if (isDamage(outcome)) give({ type: 'DamageFound', what: outcome.message, now });
     } else if (outcome === 'whole' || check === 0) {
-      // A compaction that overtakes a scrub has read the rest of the log itself.
+      // A compaction that overtakes a scrub has dropped the rest of the log. The pass has read the versions that remain.
       this.#checkAt = now;
       give({ type: 'StoreChecked', check, wall: clock.wall(), now });
     }

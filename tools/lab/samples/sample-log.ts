@@ -70,7 +70,10 @@ export async function writeSampleLog(dir: string, options: SampleOptions): Promi
     stageBlock(ledger, block);
     commitThrough(ledger, block.end, changes);
     log.append([block], [], versionRecordsOf);
-    changes.committed({ watermark: block.end, historyFrom: 1, committedRevision: 0 }, 0);
+    changes.committed(
+      { ...emptyLedger(), watermark: block.end, historyFrom: 1, committedRevision: 0 },
+      0,
+    );
     changes.store();
     previous = block.end;
     done += size;

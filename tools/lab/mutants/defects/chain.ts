@@ -213,9 +213,9 @@ export const chain: readonly Mutant[] = [
   one(
     'a snapshot leaves out what requests have come to',
     'R12, R17',
-    'chain/store/compaction.ts',
-    'commitThrough(folded, block.end, changes);',
-    'commitThrough(folded, block.end);',
+    'chain/store/base-builder.ts',
+    'commitThrough(this.#ledger, block.end, this.#changes);',
+    'commitThrough(this.#ledger, block.end);',
   ),
   one(
     'a store does not say that it holds a part of a snapshot',
