@@ -663,7 +663,7 @@ export const store: readonly Mutant[] = [
     'R17',
     'chain/store/base-builder.ts',
     'this.#write(changes);',
-    'this.#write(changes.slice(1));',
+    'this.#write(changes.slice(0, -1));',
   ),
   one(
     'log summaries: a forgotten outcome stays',
