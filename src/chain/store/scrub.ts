@@ -142,7 +142,7 @@ export class Scrubber {
     } else if (outcome instanceof KeychainError) {
       if (isDamage(outcome)) give({ type: 'DamageFound', what: outcome.message, now });
     } else if (outcome === 'whole' || check === 0) {
-      // A compaction that overtakes a scrub has dropped the rest of the log. The pass has read the versions that remain.
+      // An overtaken scrub has checked the tables and the versions at the base, but not the rest of the log.
       this.#checkAt = now;
       give({ type: 'StoreChecked', check, wall: clock.wall(), now });
     }
