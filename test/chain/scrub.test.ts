@@ -1,3 +1,4 @@
+import assert from 'node:assert';
 import t, { type Test } from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
 import { KeychainError } from '../../src/base/errors.js';
@@ -20,6 +21,7 @@ import {
   RangeRequest,
 } from '../../src/gen/keychaindb/v1/kv.js';
 import { KeyValue } from '../../src/gen/mvccpb/kv.js';
+import type { EventLog } from '../../src/log/event-log.js';
 import { blockKey, leaseKey, markerPrefix, versionKey } from '../../src/log/keys.js';
 import { openLog } from '../../src/log/open-log.js';
 import { seal, unseal } from '../../src/log/record.js';
@@ -46,10 +48,12 @@ class Alone {
   readonly engine = new MemoryEngine();
   readonly clock = new WholeClock();
   node!: NodeHandle;
+  log!: EventLog;
 
   async start(t: Test): Promise<this> {
     const { engine, clock } = this;
     const fatal = (error: unknown): void => void t.fail(String(error));
+    this.log = (await openLog({ engine, fatal })).log;
     this.node = await startNode({
       ...{ identity: identityOf('a'), chainId: 1, clock, random: systemRandom, join: false, fatal },
       ...{
@@ -59,7 +63,7 @@ class Alone {
         objectCacheBytes: 0,
       },
       timing: { ...timing, electionMs: 300 },
-      log: (await openLog({ engine, fatal })).log,
+      log: this.log,
       coordinators: { addresses: [], dialer: new FakeDialer() },
       limits: operationLimitsDefault,
       compare: { ...comparePaceDefault, intervalMs },
@@ -76,6 +80,11 @@ class Alone {
       await this.clock.pass(50);
       await new Promise(setImmediate);
     }
+  }
+
+  /** Gives up after the longest rest of a scrub. */
+  async passUntil(happened: () => unknown): Promise<void> {
+    for (let ms = 0; !happened() && ms < 25_000; ms += 50) await this.pass(50);
   }
 
   /** 'ok', or the reason of the refusal. */
@@ -104,6 +113,29 @@ class Alone {
     return this.ask({ $case: 'getLease', value: { ...GetLeaseRequest.decode(noBytes), id } });
   }
 
+  async compact(revision: number): Promise<void> {
+    await this.ask({ $case: 'compact', value: { ...CompactRequest.decode(noBytes), revision } });
+    await Promise.all([this.node.reclaim(), this.pass(200)]);
+  }
+
+  /** Holds the next read of the log while `meanwhile` runs. */
+  async holdRead(meanwhile: () => Promise<void>): Promise<void> {
+    const { log } = this;
+    const read = log.readFromDisk.bind(log);
+    let release: (() => void) | undefined;
+    log.readFromDisk = async (...range) => {
+      log.readFromDisk = read;
+      await new Promise<void>((resolve) => {
+        release = resolve;
+      });
+      return read(...range);
+    };
+    await this.passUntil(() => release);
+    assert(release, 'no scrub reads the log');
+    await meanwhile();
+    release();
+  }
+
   /** Changes the value of a version, with its checksum. */
   alter(record: Uint8Array, more = ''): void {
     const object = KeyValue.decode(unseal(record, this.engine.peek(record) ?? noBytes));
@@ -122,7 +154,7 @@ class Alone {
 const version = (entry: number, key: string) => versionKey(entry, Buffer.from(key), false);
 
 /** The base has entry 1 (`old`). Entry 3 has a past version, 4 and 5 newest ones, and 6 grants lease 7. */
-async function filled(t: Test): Promise<Alone> {
+async function filled(t: Test, ttlSeconds = 10): Promise<Alone> {
   const a = await new Alone().start(t);
   t.teardown(() => a.node.close());
   const put = (put: string, value: string) => a.txn({ success: [{ put, value }] });
@@ -135,10 +167,9 @@ async function filled(t: Test): Promise<Alone> {
   ]) {
     await put(key, value);
   }
-  const grant = { ...GrantLeaseRequest.decode(noBytes), id: '7', ttlSeconds: 10 };
+  const grant = { ...GrantLeaseRequest.decode(noBytes), id: '7', ttlSeconds };
   await a.ask({ $case: 'grantLease', value: grant });
-  await a.ask({ $case: 'compact', value: { ...CompactRequest.decode(noBytes), revision: 3 } });
-  await Promise.all([a.node.reclaim(), a.pass(200)]);
+  await a.compact(3);
   t.equal(a.node.state.kept.base.id.index, 1);
   return a;
 }
@@ -192,6 +223,41 @@ t.test('a scrub reads the versions at the base behind many newer keys', async (t
   }
   a.engine.lose(version(1, 'old'));
   await a.pass(2 * intervalMs);
+  t.match(a.node.state.findings.damage?.what, /old is missing/);
+});
+
+const faultsAfterEntry2: typeof faults = [
+  ['a lost block', (a) => a.engine.lose(blockKey(5)), /gap/],
+  ['an altered value', (a) => a.alter(version(4, 'short')), /key short/],
+  ['a lost lease', (a) => a.engine.lose(leaseKey('7')), /lease 7/],
+];
+
+for (const [name, harm, said] of faultsAfterEntry2) {
+  t.test(`a scrub that a compaction overtakes still finds ${name}`, async (t) => {
+    const a = await filled(t, 100);
+    const { checkedAt } = a.node.state.findings;
+    await a.holdRead(async () => {
+      await a.compact(4);
+      t.equal(a.log.start.index, 2);
+      harm(a);
+    });
+    await a.passUntil(() => a.node.state.findings.damage);
+    t.match(a.node.state.findings.damage?.what, said);
+    t.equal(a.node.state.findings.checkedAt, checkedAt);
+  });
+}
+
+t.test('a scrub goes on to the base when compactions outrun each fold', async (t) => {
+  const a = await filled(t);
+  const outrun = async () => {
+    for (const value of 'xyz') await a.txn({ success: [{ put: 'other', value }] });
+    await a.compact(a.node.state.ledger.committedRevision);
+  };
+  await a.holdRead(outrun);
+  await a.holdRead(outrun);
+  a.log.readFromDisk = () => Promise.reject(new Error('a third fold'));
+  a.engine.lose(version(1, 'old'));
+  await a.passUntil(() => a.node.state.findings.damage);
   t.match(a.node.state.findings.damage?.what, /old is missing/);
 });
 

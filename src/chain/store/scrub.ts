@@ -142,7 +142,7 @@ export class Scrubber {
     } else if (outcome instanceof KeychainError) {
       if (isDamage(outcome)) give({ type: 'DamageFound', what: outcome.message, now });
     } else if (outcome === 'whole' || check === 0) {
-      // An overtaken scrub has checked the tables and the versions at the base, but not the rest of the log.
+      // After an overtaken scrub, each block that is left is newer than the scrub's start.
       this.#checkAt = now;
       give({ type: 'StoreChecked', check, wall: clock.wall(), now });
     }
@@ -181,14 +181,10 @@ class Pass {
     return this.#pace.isStopped || removed || ledger !== this.#ledger;
   }
 
-  /** 'overtaken': a compaction dropped the log before the pass had folded it. Rejects with CORRUPT. */
+  /** 'overtaken': compactions dropped the log faster than the pass could fold it. Rejects with CORRUPT. */
   async run(): Promise<'whole' | 'overtaken'> {
     await this.#parts.log.verify(everything, () => this.#rest());
-    let isFolded = true;
-    await this.#checkLog().catch((error: unknown) => {
-      if (!(error instanceof BlocksDropped)) throw error;
-      isFolded = false;
-    });
+    const isFolded = await this.#followLog();
     await this.#checkBaseVersions();
     await this.#checkSums(versionsBetween(0, this.#parts.state.kept.base.id.index));
     await this.#checkSums({ gte: markerPrefix, lt: blockPrefix });
@@ -203,6 +199,25 @@ class Pass {
       this.#sliceEnd = clock.monotonic() + sliceMs;
     }
     if (this.isOver) throw new KeychainError('SHUTTING_DOWN', 'the scrub is stopped');
+  }
+
+  /**
+   * Checks the log, and begins again at the new base after a compaction. Steady writes can outrun every attempt, so it gives up
+   * when a whole attempt was spent on entries that are newer than the first attempt. False: it gave up.
+   */
+  async #followLog(): Promise<boolean> {
+    const { log } = this.#parts;
+    const newest = this.#ledger.watermark.index;
+    for (let isLast = false; !isLast; ) {
+      isLast = log.start.index > newest;
+      try {
+        await this.#checkLog();
+        return true;
+      } catch (error) {
+        if (!(error instanceof BlocksDropped)) throw error;
+      }
+    }
+    return false;
   }
 
   async #checkLog(): Promise<void> {

@@ -122,6 +122,20 @@ export const evidence: readonly Mutant[] = [
     'await this.#compareLedgers(kept, kept);',
   ),
   one(
+    'an overtaken scrub skips the rest of the log',
+    'R18',
+    'chain/store/scrub.ts',
+    'isLast = log.start.index > newest;',
+    'isLast = log.start.index <= newest;',
+  ),
+  one(
+    'an overtaken scrub follows the log for ever',
+    'R18',
+    'chain/store/scrub.ts',
+    'isLast = log.start.index > newest;',
+    'isLast = log.start.index > newest + Infinity;',
+  ),
+  one(
     'a scrub leaves out the versions at the base',
     'R18',
     'chain/store/scrub.ts',
