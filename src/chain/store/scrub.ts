@@ -202,8 +202,8 @@ class Pass {
   }
 
   /**
-   * Checks the log, and begins again at the new base after a compaction. Steady writes can outrun every attempt, so it gives up
-   * when a whole attempt was spent on entries that are newer than the first attempt. False: it gave up.
+   * Checks the log, and begins again at the new base after a compaction. Steady writes can outrun every attempt, so the last one
+   * begins when all entries that the first one knew are dropped. Returns false if a compaction overtakes that one, too.
    */
   async #followLog(): Promise<boolean> {
     const { log } = this.#parts;
