@@ -44,9 +44,13 @@ export async function checkTable(
   const { metaIndex, index, isRocks } = await readFooter(file, size);
   const meta = entriesOf(await readIndex(file, metaIndex), true);
   const data = entriesOf(await readIndex(file, index), !isRocks);
+  // The runs share a buffer: a start would else make as much garbage as the store has bytes.
+  let buffer = Buffer.alloc(0);
   for (const run of runsOf([...within(data, range), ...meta])) {
     const start = run[0]?.offset ?? 0;
-    const bytes = await read(file, start, endOf(run.at(-1) as Block) - start);
+    const length = endOf(run.at(-1) as Block) - start;
+    if (length > buffer.length) buffer = Buffer.allocUnsafe(length + (length >> 3));
+    const bytes = await read(file, start, buffer.subarray(0, length));
     for (const block of run) checkBlock(bytes.subarray(block.offset - start), block);
     await rest();
   }
@@ -57,7 +61,7 @@ async function readFooter(
   file: FileHandle,
   size: number,
 ): Promise<{ readonly metaIndex: Block; readonly index: Block; readonly isRocks: boolean }> {
-  const tail = await read(file, size - rocksFooterBytes, rocksFooterBytes);
+  const tail = await read(file, size - rocksFooterBytes, Buffer.allocUnsafe(rocksFooterBytes));
   const isRocks = tail[0] === crc32c && endsWith(tail, rocksFooterEnd);
   const wrong = new TableDamage('has a damaged footer');
   if (!isRocks && !endsWith(tail, levelFooterEnd)) throw wrong;
@@ -79,9 +83,10 @@ function endOf({ offset, bytes }: Block): number {
   return offset + bytes + blockTrailerBytes;
 }
 
-async function read(file: FileHandle, offset: number, length: number): Promise<Buffer> {
-  const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(length), 0, length, offset);
-  if (bytesRead < length) throw new TableDamage(`ends at byte ${offset + bytesRead}`);
+/** Fills the whole buffer, or throws. */
+async function read(file: FileHandle, offset: number, buffer: Buffer): Promise<Buffer> {
+  const { bytesRead } = await file.read(buffer, 0, buffer.length, offset);
+  if (bytesRead < buffer.length) throw new TableDamage(`ends at byte ${offset + bytesRead}`);
   return buffer;
 }
 
@@ -91,7 +96,11 @@ function checkBlock(stored: Buffer, { offset, bytes }: Block): void {
 }
 
 async function readIndex(file: FileHandle, block: Block): Promise<Buffer> {
-  const stored = await read(file, block.offset, block.bytes + blockTrailerBytes);
+  const stored = await read(
+    file,
+    block.offset,
+    Buffer.allocUnsafe(block.bytes + blockTrailerBytes),
+  );
   checkBlock(stored, block);
   const content = stored.subarray(0, block.bytes);
   return stored[block.bytes] === snappy ? uncompress(content) : content;

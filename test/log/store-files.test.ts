@@ -1,4 +1,4 @@
-import { cp, readdir, readFile, rm, stat, truncate, writeFile } from 'node:fs/promises';
+import { cp, open, readdir, readFile, rm, stat, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { toMapKey } from '../../src/base/bytes.js';
@@ -9,6 +9,7 @@ import { maskedChecksum } from '../../src/log/file-encoding.js';
 import { blockPrefix, leaseKey, rangeOfPrefix, versionKey } from '../../src/log/keys.js';
 import { damageOf, openLog } from '../../src/log/open-log.js';
 import { RocksEngine } from '../../src/log/rocks-engine.js';
+import { checkTable } from '../../src/log/table.js';
 import { SeededRandom } from '../../tools/lab/base/seeded-random.js';
 import { damageFile, damageKinds } from '../../tools/lab/damage/files.js';
 import { refusal } from '../support/refusal.js';
@@ -176,4 +177,28 @@ t.test('damage that a compaction of RocksDB meets is named, and writes go on', a
   while (engine.damage === undefined) await engine.write([put(key('m'), key(''))], { sync: true });
   t.match(engine.damage, /is damaged: store\/\d+\.sst has a wrong checksum/);
   await engine.write([put(key('m'), key(''))], { sync: true });
+});
+
+t.test('a table is checked through one buffer, which grows for a large block', async (t) => {
+  const dir = t.testdir();
+  const engine = await RocksEngine.open(dir);
+  const random = new SeededRandom(seed);
+  const [small, large] = [random.bytes(100_000), Buffer.from(random.bytes(2 << 20))];
+  const ops = Array.from({ length: 100 }, (_, i) => put(key(`m${i}`), i === 50 ? large : small));
+  await engine.write(ops, { sync: true });
+  await engine.reclaim(everything);
+  await engine.close();
+  const [table = ''] = await filesOf(dir, '.sst');
+  const file = await open(table);
+  t.teardown(() => file.close());
+  const { size } = await file.stat();
+  const reads = t.capture(file, 'read', file.read);
+  const check = () => checkTable(file, size, everything, async () => undefined);
+  await check();
+  const filled = reads().map(({ args }) => args[0] as unknown as Buffer);
+  const runs = filled.filter(({ length }) => length > 1 << 20);
+  t.ok(runs.length >= 8, `${runs.length} reads (SEED=${seed})`);
+  t.equal(new Set(runs.map(({ buffer }) => buffer)).size, 2);
+  await flip(table, (await readFile(table)).indexOf(large.subarray(-32)));
+  await t.rejects(check(), /has a wrong checksum/);
 });
