@@ -166,3 +166,30 @@ t.test('while V8 marks, only a lack of memory is a reason to collect', async (t)
   policy.collectedAll(0);
   t.ok(policy.mayCollect(60 << 20));
 });
+
+t.test('after a pause, the polls count only buffers that are new since then', async (t) => {
+  const script = `
+    import { setImmediate } from 'node:timers/promises';
+    import { GCProfiler } from 'node:v8';
+    import { collect, sizeHeapByWork } from '${new URL('../../src/cmd/v8/heap.js', import.meta.url)}';
+    let poll;
+    globalThis.setInterval = (work) => ({ unref: () => (poll = work) });
+    globalThis.clearInterval = () => (poll = undefined);
+    const startPolls = async () => { for (collect('all'); !poll; ) await setImmediate(); };
+    const collectionsOfPoll = () => {
+      const profiler = new GCProfiler();
+      profiler.start();
+      poll();
+      return profiler.stop().statistics.length;
+    };
+    sizeHeapByWork();
+    await startPolls();
+    while (poll) poll();
+    const kept = [Buffer.alloc(16 << 20)];
+    await startPolls();
+    const atFirst = collectionsOfPoll();
+    kept.push(Buffer.alloc(16 << 20));
+    console.log(atFirst, collectionsOfPoll(), kept.length);`;
+  const output = execFileSync(process.execPath, ['--input-type=module', '-e', script]);
+  t.equal(String(output).trim(), '0 1 2');
+});

@@ -211,7 +211,8 @@ function bufferCollector(policy: HeapPolicy): () => void {
       [leastBytes, quietPolls] = [bytes, 0];
     } else if (quietPolls >= quietPollsMax) {
       clearInterval(timer);
-      timer = undefined;
+      // With an old minimum, the first poll would collect while V8 still frees the buffers of a full collection, and wait for that.
+      [timer, leastBytes] = [undefined, Number.POSITIVE_INFINITY];
     }
   };
   return () => {
