@@ -61,8 +61,16 @@ export class LevelDatabase implements RocksDatabase {
 
   iterator(range: RocksRange): RocksIterator {
     const iterator = this.#db.iterator({ ...range, highWaterMarkBytes: range.highWaterMark });
+    const cache: Buffer[] = [];
     return {
-      nextPage: (done) => answer(iterator.nextv(pageRecordsMax), done),
+      cache,
+      next: (done) =>
+        answer(iterator.nextv(pageRecordsMax), (error, page) => {
+          const first = page?.shift();
+          if (first === undefined) return done(error);
+          for (const [key, value] of page.reverse()) cache.push(value, key);
+          done(error, ...first);
+        }),
       end: (done) => answer(iterator.close(), done),
     };
   }

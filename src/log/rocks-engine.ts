@@ -1,6 +1,6 @@
 import { closeSync, constants, fsyncSync, ftruncateSync, openSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
-import type { RocksBatch, RocksDatabase, RocksIterator, RocksOp } from 'rocksdb';
+import type { RocksBatch, RocksDatabase, RocksIterator, RocksOp, RocksRecord } from 'rocksdb';
 import { asBuffer } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
 import { BlobEngine } from './blob-engine.js';
@@ -499,9 +499,19 @@ function rocksOp(op: WriteOp): RocksOp {
     : { type: 'del', key: asBuffer(op.key) };
 }
 
-/** The next records; none: there are no more. */
+/**
+ * The next records; none: there are no more. The binding's own `nextPage` is not used: if a collection meets its first page, V8 keeps
+ * the records of all later scans until a full collection.
+ */
 function nextPage(iterator: RocksIterator): Promise<Page | Error> {
   return new Promise((resolve) => {
-    iterator.nextPage((error, page) => resolve(error ? readError(error) : (page ?? [])));
+    iterator.next((error, ...first) => {
+      if (error) return resolve(readError(error));
+      if (first.length === 0) return resolve([]);
+      const page = [first];
+      const rest = iterator.cache.splice(0).reverse();
+      for (let at = 0; at < rest.length; at += 2) page.push(rest.slice(at, at + 2) as RocksRecord);
+      resolve(page);
+    });
   });
 }

@@ -4,9 +4,13 @@ declare module 'rocksdb' {
 
   export type RocksOp = { type: 'put'; key: Buffer; value: Buffer } | { type: 'del'; key: Buffer };
 
+  export type RocksRecord = [key: Buffer, value: Buffer];
+
   export interface RocksIterator {
-    /** No page: there are no more records. Never used beside `next`. */
-    nextPage(done: Callback<[key: Buffer, value: Buffer][] | undefined>): void;
+    /** No key: there are no more records. */
+    next(done: (error: Error | null | undefined, ...record: RocksRecord | []) => void): void;
+    /** The further keys and values that `next` has read, in reverse order. It reads again when they are gone. */
+    readonly cache: Buffer[];
     /** Absent for LevelDB, whose failed iterators end like any other. */
     seek?(key: Buffer): void;
     end(done: Callback): void;
