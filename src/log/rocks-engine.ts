@@ -500,8 +500,8 @@ function rocksOp(op: WriteOp): RocksOp {
 }
 
 /**
- * The next records; none: there are no more. The binding's own `nextPage` is not used: if a collection meets its first page, V8 keeps
- * the records of all later scans until a full collection.
+ * The next records; none: there are no more. The binding's own `nextPage` makes each record with an array literal. V8 pretenures
+ * that literal if a collection meets the first full page, and all later records then stay until a full collection.
  */
 function nextPage(iterator: RocksIterator): Promise<Page | Error> {
   return new Promise((resolve) => {

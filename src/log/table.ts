@@ -44,7 +44,7 @@ export async function checkTable(
   const { metaIndex, index, isRocks } = await readFooter(file, size);
   const meta = entriesOf(await readIndex(file, metaIndex), true);
   const data = entriesOf(await readIndex(file, index), !isRocks);
-  // The runs share a buffer: a start would else make as much garbage as the store has bytes.
+  // The runs share a buffer: a start would otherwise make as much garbage as the store has bytes.
   let buffer = Buffer.alloc(0);
   for (const run of runsOf([...within(data, range), ...meta])) {
     const start = run[0]?.offset ?? 0;

@@ -189,7 +189,7 @@ t.test('after a pause, the polls count only buffers that are new since then', as
     await startPolls();
     const atFirst = collectionsOfPoll();
     kept.push(Buffer.alloc(16 << 20));
-    console.log(atFirst, collectionsOfPoll(), kept.length);`;
+    console.log([atFirst, collectionsOfPoll(), kept.length].join(' '));`;
   const output = execFileSync(process.execPath, ['--input-type=module', '-e', script]);
   t.equal(String(output).trim(), '0 1 2');
 });

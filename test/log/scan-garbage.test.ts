@@ -4,7 +4,7 @@ import { put } from '../../src/log/engine.js';
 import { RocksEngine } from '../../src/log/rocks-engine.js';
 import { key } from './support.js';
 
-t.test('the records of a scan die young, even after a collection in its first page', async (t) => {
+t.test('the records of a scan die young, even after collections in its first pages', async (t) => {
   const [dir, count] = [t.testdir(), 150_000];
   const engine = await RocksEngine.open(dir);
   const ops = Array.from({ length: count }, (_, i) => put(key(`m${i}`), key('value')));
@@ -22,7 +22,7 @@ t.test('the records of a scan die young, even after a collection in its first pa
     for await (const page of engine.pages(everything)) records += page.length;
     const young = profiler.stop().statistics.filter(({ gcType }) => gcType === 'Scavenge');
     const kept = young.map(({ afterGC }) => afterGC.heapSpaceStatistics.find((s) => s.spaceName === 'new_space').spaceUsedSize);
-    console.log(records, young.length, Math.max(...kept));
+    console.log([records, young.length, Math.max(...kept)].join(' '));
     await engine.close();`;
   const flags = [
     '--expose-gc',

@@ -179,7 +179,7 @@ t.test('damage that a compaction of RocksDB meets is named, and writes go on', a
   await engine.write([put(key('m'), key(''))], { sync: true });
 });
 
-t.test('a table is checked through one buffer, which grows for a large block', async (t) => {
+t.test('a table of RocksDB is checked through one buffer, which can grow', async (t) => {
   const dir = t.testdir();
   const engine = await RocksEngine.open(dir);
   const random = new SeededRandom(seed);
