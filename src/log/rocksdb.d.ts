@@ -9,7 +9,7 @@ declare module 'rocksdb' {
   export interface RocksIterator {
     /** No key: there are no more records. */
     next(done: (error: Error | null | undefined, ...record: RocksRecord | []) => void): void;
-    /** Valid after `next` has given a record: the further keys and values, in reverse order. `next` reads again when they are gone. */
+    /** After `next` has given a record: the rest of its page, as keys and values in reverse order. Empty it before the next call. */
     readonly cache: Buffer[];
     /** Absent for LevelDB, whose failed iterators end like any other. */
     seek?(key: Buffer): void;
