@@ -1,4 +1,4 @@
-import { allocate, asBuffer, noBytes, setUint64 } from '../base/bytes.js';
+import { allocate, asBuffer, noBytes, partOf, setUint64 } from '../base/bytes.js';
 import { EntryId } from '../gen/keychaindb/v1/log.js';
 import type { ScanRange } from './engine.js';
 
@@ -141,6 +141,27 @@ export function versionKey(entry: number, key: Uint8Array, isDeletion: boolean):
   bytes[9] = Number(isDeletion);
   bytes.set(key, versionHeadBytes);
   return bytes;
+}
+
+/**
+ * As `versionKey`, in one buffer of their own. In the shared pool, the bytes of each concurrent write would keep a slab of these keys
+ * alive until a full garbage collection. A name is a key as `toMapKey` gives it.
+ */
+export function versionKeys(
+  versions: readonly { entry: number; name: string; isDeletion: boolean }[],
+): Uint8Array[] {
+  const length = versions.reduce((sum, { name }) => sum + versionHeadBytes + name.length, 0);
+  const all = Buffer.alloc(length);
+  let end = 0;
+  return versions.map(({ entry, name, isDeletion }) => {
+    const bytes = partOf(all, end, end + versionHeadBytes + name.length);
+    end += bytes.length;
+    bytes.set(versionPrefix);
+    setUint64(bytes, versionPrefix.length, entry);
+    bytes[9] = Number(isDeletion);
+    bytes.write(name, versionHeadBytes, 'latin1');
+    return bytes;
+  });
 }
 
 export function rangeDeletionKey(entry: number, from: Uint8Array): Uint8Array {

@@ -241,6 +241,27 @@ t.test('a saved index outlasts the sweeps before its entry', async (t) => {
   t.same([entries(), versions.unsaved, versions.savedThrough], [[1, 5, 6, 7], 3, 7]);
 });
 
+t.test('a sweep deletes binary keys, and takes no memory that other writes share', async (t) => {
+  const { log, versions, stage, commit, records } = await openStore(0);
+  const names = ['\0', 'a\x80\xff', 'k'.repeat(4_096)];
+  for (const text of ['value', undefined]) for (const name of names) stage(name, text);
+  await commit();
+  t.equal(records(), 6);
+  log.drop({ generation: 1, index: 6 });
+  const record = log.record.bind(log);
+  const keys: Uint8Array[] = [];
+  log.record = (ops) => {
+    keys.push(...ops.map(({ key }) => key));
+    record(ops, { sync: true });
+  };
+  for await (const _ of versions.sweep(6));
+  t.equal(records(), 0);
+  t.same(
+    [...new Set(keys.map(({ buffer }) => buffer))].map(({ byteLength }) => byteLength),
+    [Buffer.concat(keys).length],
+  );
+});
+
 t.test('a save replaces the chunks of an interrupted one', async (t) => {
   const store = await savedStore();
   const { log, versions } = store;

@@ -17,6 +17,7 @@ import {
   rangeDeletionKey,
   rangeOfPrefix,
   versionKey,
+  versionKeys,
   versionsBetween,
 } from '../../log/keys.js';
 import type { WantedVersion } from '../../log/read-versions.js';
@@ -333,7 +334,7 @@ export class VersionStore {
   async *sweep(entry: number): AsyncGenerator<number, void> {
     const { index } = this;
     for (const pruned of index.prune(entry)) {
-      const keys = pruned.map((it) => versionKey(it.entry, fromMapKey(it.name), it.isDeletion));
+      const keys = versionKeys(pruned);
       await this.#loads.ended();
       if (index !== this.index) return;
       this.#swept += pruned.length;

@@ -344,6 +344,13 @@ export const store: readonly Mutant[] = [
     for (const pruned of index.prune(entry)) {`,
   ),
   one(
+    'store: a sweep leaves the records of deletions',
+    'R17',
+    'log/keys.ts',
+    'bytes[9] = Number(isDeletion);\n    bytes.write(',
+    'bytes.write(',
+  ),
+  one(
     'store: a saved index counts after the log was dropped further',
     'R17',
     'chain/store/saved-index.ts',
