@@ -1,5 +1,5 @@
 import { BinaryWriter } from '@bufbuild/protobuf/wire';
-import { allocate } from './bytes.js';
+import { allocate, lengthOf, partOf } from './bytes.js';
 
 /** Bytes of a tag and a varint, at most. */
 const numberBytesMax = 15;
@@ -160,6 +160,22 @@ export class MessageWriter {
     return this.#moveTo(allocate(this.#end + this.#deferredBytes));
   }
 
+  /** As `finishInPool`, but long fields stay where they are: the message is the sequence of these pieces. None is empty. */
+  finishInPieces(): readonly Uint8Array[] {
+    const deferred = this.#deferred.splice(0);
+    this.#deferredBytes = 0;
+    const rest = this.finishInPool();
+    const pieces: Uint8Array[] = [];
+    let from = 0;
+    for (const { at, bytes } of deferred) {
+      if (at > from) pieces.push(partOf(rest, from, at));
+      pieces.push(bytes);
+      from = at;
+    }
+    if (rest.length > from) pieces.push(partOf(rest, from, rest.length));
+    return pieces;
+  }
+
   /** Fills the target from its end, and empties the writer. */
   #moveTo<Target extends Uint8Array>(target: Target): Target {
     while (this.#deferredBytes > 0) {
@@ -228,4 +244,16 @@ export function encoded<Message>(
   const bytes = type.encode(message, writer).finishInPool() as Buffer;
   if (bytes.length <= keptBytesMax) free = writer;
   return bytes;
+}
+
+/** As `encoded`, without a copy of the long fields. Their bytes must not change while the pieces are in use. */
+export function encodedInPieces<Message>(
+  type: Encoder<Message>,
+  message: Message,
+): readonly Uint8Array[] {
+  const writer = free ?? new MessageWriter();
+  free = undefined;
+  const pieces = type.encode(message, writer).finishInPieces();
+  if (lengthOf(pieces) <= keptBytesMax) free = writer;
+  return pieces;
 }

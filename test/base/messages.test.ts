@@ -119,7 +119,7 @@ t.test('large values keep their places among nested and adjacent fields', async 
   const lengths = fc.constantFrom(0, 100, 4_095, 4_096, 12_280, 20_000);
   const steps = fc.array(fc.oneof(fc.constantFrom('fork', 'join'), lengths), { size: 'medium' });
   const ours = new MessageWriter();
-  const property = fc.property(steps, (all) => {
+  const property = fc.property(steps, fc.boolean(), (all, isInPieces) => {
     const theirs = new BinaryWriter();
     let depth = 0;
     for (const [at, step] of [...all, ...all.map(() => 'join')].entries()) {
@@ -134,7 +134,9 @@ t.test('large values keep their places among nested and adjacent fields', async 
         depth -= 1;
       }
     }
-    return Buffer.compare(ours.finishInPool(), theirs.finish()) === 0;
+    const pieces = isInPieces ? ours.finishInPieces() : [ours.finishInPool()];
+    if (isInPieces && pieces.some(({ length }) => length === 0)) return false;
+    return Buffer.concat(pieces).equals(theirs.finish());
   });
   t.doesNotThrow(() => fc.assert(property, { numRuns: 500 }));
 });
