@@ -1,9 +1,22 @@
+import { encodedInPieces } from '../base/message-writer.js';
 import type { OperationLimits } from '../data/limits.js';
-import { ChainService } from '../gen/keychaindb/v1/chain.js';
+import { ChainService, FollowDown, type FollowUp } from '../gen/keychaindb/v1/chain.js';
 import { KVService } from '../gen/keychaindb/v1/kv.js';
-import { type Method, stream, unary } from '../rpc/method.js';
+import { type Definition, type Method, stream, unary } from '../rpc/method.js';
 import { operationMethods } from '../rpc/operations.js';
+import { unsharedBytesMax } from '../wire/shared-encoding.js';
 import type { NodeHandle } from './runtime.js';
+
+/** Large blocks and snapshot records are sent without a copy. */
+const followDefinition: Definition<FollowUp, FollowDown> = {
+  ...ChainService.follow,
+  responsePieces: (message) =>
+    message.items.some(
+      ({ item }) => item?.$case !== 'block' || item.value.length > unsharedBytesMax,
+    )
+      ? encodedInPieces(FollowDown, message)
+      : undefined,
+};
 
 /** What a node offers. It answers reads itself, and writes only as the head. @param node the present incarnation */
 export function nodeMethods(node: () => NodeHandle, limits: OperationLimits): readonly Method[] {
@@ -11,7 +24,7 @@ export function nodeMethods(node: () => NodeHandle, limits: OperationLimits): re
     ...operationMethods({ execute: (operation) => node().execute(operation) }, limits),
     stream(KVService.session, (_call, channel) => node().acceptOperations(channel)),
     stream(KVService.watch, (_call, channel) => node().acceptWatch(channel)),
-    stream(ChainService.follow, (_call, channel) => node().acceptFollow(channel)),
+    stream(followDefinition, (_call, channel) => node().acceptFollow(channel)),
     stream(ChainService.peer, (_call, channel) => node().acceptPeer(channel)),
     stream(ChainService.probe, (_call, channel) => node().acceptProbe(channel)),
     unary(ChainService.inspect, (_call, { hash }) => node().inspect(hash)),

@@ -9,7 +9,7 @@ export type Definition<Request = unknown, Response = unknown> = MethodDefinition
   Request,
   Response
 > & {
-  /** For a stream: the encoding in pieces that other streams may share (wire/shared-encoding.ts). Undefined: the message is small. */
+  /** For a stream: the encoding in pieces, which avoid a copy or are shared (wire/shared-encoding.ts). Undefined: the message is small. */
   responsePieces?(response: Response): readonly Uint8Array[] | undefined;
 };
 

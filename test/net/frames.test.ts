@@ -3,6 +3,7 @@ import { connect, type Socket } from 'node:net';
 import t, { type Test } from 'tap';
 import { systemClock } from '../../src/base/clock.js';
 import { messageBytesMax } from '../../src/base/limits.js';
+import { encodedInPieces } from '../../src/base/message-writer.js';
 import { RaftMessage, RaftService } from '../../src/gen/keychaindb/v1/raft.js';
 import { StreamClosing, StreamOpening } from '../../src/gen/keychaindb/v1/stream.js';
 import {
@@ -49,7 +50,8 @@ interface Served {
 async function serving(t: Test): Promise<Served> {
   const arriving = new RequestMemory(new ManualClock());
   const served = { arriving, heard: [], closings: [], channels: [] } as Omit<Served, 'address'>;
-  const accept = stream(RaftService.messages, (_call, channel) => {
+  const responsePieces = (message: RaftMessage) => encodedInPieces(RaftMessage, message);
+  const accept = stream({ ...RaftService.messages, responsePieces }, (_call, channel) => {
     served.channels.push(channel);
     return {
       message: ({ from }) => void served.heard.push(from),
@@ -151,6 +153,25 @@ t.test(
     t.equal(served.arriving.bytes, 0);
   },
 );
+
+t.test('messages in pieces arrive whole, also if the socket takes only a part', async (t) => {
+  const served = await serving(t);
+  const socket = dial(t, served);
+  socket.write(Buffer.concat([messages, hello]));
+  while (served.heard.length === 0) await new Promise(setImmediate);
+  const sent = [0, 5_000, 6_000_000, 20].map((bytes) => ({
+    ...RaftMessage.decode(Buffer.alloc(0)),
+    from: `${bytes}`,
+    clusterId: Buffer.alloc(bytes, 'pieces'),
+  }));
+  for (const message of sent) served.channels[0]?.send(message);
+  served.channels[0]?.close('all is sent');
+  const frames = (await answersOn(socket)).filter(({ kind }) => kind === frameKind.message);
+  t.same(
+    frames.map(({ body }, at) => body.equals(RaftMessage.encode(sent[at] as RaftMessage).finish())),
+    sent.map(() => true),
+  );
+});
 
 t.test('a message that stops arriving ends its stream', async (t) => {
   const served = await serving(t);

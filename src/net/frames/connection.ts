@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { allocate, setUint32, uint32At } from '../../base/bytes.js';
+import { allocate, lengthOf, setUint32, uint32At } from '../../base/bytes.js';
 import { afterTurn } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
 import { messageBytesMax } from '../../base/limits.js';
@@ -23,6 +23,9 @@ export interface Frame {
   readonly kind: number;
   readonly body: Buffer;
 }
+
+/** The body of a frame to send, whole or in pieces. */
+type Body = Uint8Array | readonly Uint8Array[];
 
 /** One byte for the kind, four for the length of the body. */
 export const frameHeadBytes = 5;
@@ -123,15 +126,18 @@ export class FrameConnection {
   }
 
   /** @param taken called when the kernel has the frame or the connection is over; perhaps in this turn, but never within this call */
-  send(kind: FrameKind, body: Uint8Array, taken?: () => void): void {
+  send(kind: FrameKind, body: Body, taken?: () => void): void {
     if (this.#unsent.length === 0) inMicrotask(this.#flush);
-    const isCopied = body.length < copiedBytesMax;
-    const head = allocate(frameHeadBytes + (isCopied ? body.length : 0));
-    writeHead(head, kind, body.length);
+    const isWhole = body instanceof Uint8Array;
+    const length = isWhole ? body.length : lengthOf(body);
+    const isCopied = isWhole && length < copiedBytesMax;
+    const head = allocate(frameHeadBytes + (isCopied ? length : 0));
+    writeHead(head, kind, length);
     this.#unsent.push(head);
     if (isCopied) head.set(body, frameHeadBytes);
-    else this.#unsent.push(body);
-    this.#unsentBytes += frameHeadBytes + body.length;
+    else if (isWhole) this.#unsent.push(body);
+    else this.#unsent.push(...body);
+    this.#unsentBytes += frameHeadBytes + length;
     if (taken !== undefined) this.#taken.push(taken);
   }
 
@@ -223,7 +229,7 @@ export class FrameConnection {
 
 /** Reads and writes the messages of one end of a stream. */
 export interface MessageCodec<Out, In> {
-  encode(message: Out): Uint8Array;
+  encode(message: Out): Body;
   /** Throws if the bytes are no such message. */
   decode(body: Buffer): In;
 }

@@ -106,7 +106,9 @@ class Accepted implements FrameHandler, Arrival {
 
   #serve(method: StreamMethod, call: Call): void {
     const { handshake, access } = this.#guard.options;
-    const { path, responseSerialize: encode, requestDeserialize } = method.definition;
+    const { path, responsePieces, responseSerialize, requestDeserialize } = method.definition;
+    const encode = (message: unknown): Uint8Array | readonly Uint8Array[] =>
+      responsePieces?.(message) ?? responseSerialize(message);
     const process = introductionOf(handshake.said);
     this.connection.send(frameKind.opened, StreamOpened.encode({ process }).finish());
     const decode = access?.fromCaller(this.#peer, path, requestDeserialize) ?? requestDeserialize;
