@@ -9,6 +9,7 @@ import {
   put,
   type ScanRange,
   type StorageEngine,
+  valueBytesOf,
   type WriteOp,
 } from './engine.js';
 import { afterKey, blobFileKey, blobFilePrefix, numberOf, rangeOfPrefix } from './keys.js';
@@ -78,7 +79,7 @@ export class BlobCatalogue {
       count = (active === undefined ? 0 : count) + values.length;
       // After a failed sync, nothing more goes into this file.
       active = undefined;
-      const contents = values.map(({ value }) => value);
+      const contents = values.flatMap((op) => op.pieces ?? op.value);
       await this.#disk.append(file.number, file.bytes, contents);
       const references = this.#add(file, values);
       if (file.bytes < fileBytes && count < valuesMax) active = file;
@@ -93,7 +94,9 @@ export class BlobCatalogue {
 
   #add(file: BlobFile, values: readonly Put[]): Put[] {
     let { firstKey, lastKey, bytes: offset } = file;
-    const references = values.map(({ key, value: { length }, owner }) => {
+    const references = values.map((op) => {
+      const { key, owner } = op;
+      const length = valueBytesOf(op);
       if (Buffer.compare(key, lastKey) > 0) lastKey = key;
       if (offset === 0 || Buffer.compare(key, firstKey) < 0) firstKey = key;
       const reference = { file: file.number, offset, length };

@@ -23,6 +23,7 @@ import {
   type ScanRange,
   type StorageEngine,
   type StoredRecord,
+  valueBytesOf,
   type WriteOp,
 } from './engine.js';
 import { versionPrefix } from './keys.js';
@@ -194,7 +195,7 @@ export class BlobEngine implements StorageEngine {
     const { valueBytesMin, batchBytesMin } = this.#options;
     const large: Put[] = [];
     for (const op of ops) {
-      if (op.type === 'put' && op.value.length >= valueBytesMin && isVersion(op.key))
+      if (op.type === 'put' && isVersion(op.key) && valueBytesOf(op) >= valueBytesMin)
         large.push(op);
     }
     const isSeparated = this.#isAllowed && large.length > 0 && bytesOf(large) >= batchBytesMin;

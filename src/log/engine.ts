@@ -1,3 +1,5 @@
+import { lengthOf } from '../base/bytes.js';
+
 /**
  * The file and offset of a value in the blob files, as one number; 0: unknown. It is only a hint, because a collection may move the
  * value (decision 68).
@@ -21,6 +23,8 @@ export interface Put {
   /** The value with its checksum, if the caller has it: `EventLog` then need not copy the value. */
   readonly sealed?: Uint8Array;
   readonly owner?: Addressed;
+  /** The value as a sequence of pieces. If these are present, reading `value` copies them. */
+  readonly pieces?: readonly Uint8Array[];
 }
 
 /** One change to the keyspace. */
@@ -30,13 +34,35 @@ export function put(key: Uint8Array, value: Uint8Array): Put {
   return { type: 'put', key, value };
 }
 
+/** A blob file takes the pieces from where they are. Only the keyspace needs them joined. */
+export class PutInPieces implements Put {
+  readonly type = 'put';
+  readonly key: Uint8Array;
+  readonly pieces: readonly Uint8Array[];
+  readonly owner: Addressed;
+
+  constructor(key: Uint8Array, pieces: readonly Uint8Array[], owner: Addressed) {
+    this.key = key;
+    this.pieces = pieces;
+    this.owner = owner;
+  }
+
+  get value(): Uint8Array {
+    return Buffer.concat(this.pieces);
+  }
+}
+
+export function valueBytesOf(op: Put): number {
+  return op.pieces === undefined ? op.value.length : lengthOf(op.pieces);
+}
+
 export function del(key: Uint8Array): WriteOp {
   return { type: 'del', key };
 }
 
 export function bytesOf(ops: readonly WriteOp[]): number {
   let bytes = 0;
-  for (const op of ops) bytes += op.key.length + (op.type === 'put' ? op.value.length : 0);
+  for (const op of ops) bytes += op.key.length + (op.type === 'put' ? valueBytesOf(op) : 0);
   return bytes;
 }
 

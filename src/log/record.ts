@@ -33,6 +33,15 @@ export function encodeSealed<Message>(
   return { bytes, sealed };
 }
 
+/** As `seal`, without a copy: the checksum is one more piece. */
+export function sealPieces(key: Uint8Array, pieces: readonly Uint8Array[]): readonly Uint8Array[] {
+  let sum = crc32(key);
+  for (const piece of pieces) sum = crc32(piece, sum);
+  const checksum = allocate(checksumBytes);
+  setUint32(checksum, 0, sum);
+  return [...pieces, checksum];
+}
+
 /** For a record whose checksum was checked. */
 export function valueIn(sealed: Uint8Array): Uint8Array {
   return sealed.subarray(0, -checksumBytes);

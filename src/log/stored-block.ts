@@ -21,6 +21,8 @@ export interface VersionRecord extends Addressed {
   /** The record, without and with its checksum. */
   readonly bytes: Uint8Array;
   readonly sealed: Uint8Array;
+  /** A record with a long value has `sealed` in pieces, with the checksum last. Reading `bytes` or `sealed` then copies the value. */
+  readonly pieces?: readonly Uint8Array[];
   /** A view of the block, and the offset of the same bytes in the record: the stored block need not repeat them. */
   readonly value: Uint8Array;
   readonly valueStart: number;

@@ -1,3 +1,4 @@
+import { lengthOf } from '../../base/bytes.js';
 import { type KeyIndex, noRow, type Row } from './key-index.js';
 
 /*
@@ -66,10 +67,16 @@ export class ValueCache {
     return segment?.bytes.subarray(offset + start, offset + end);
   }
 
-  put(row: Row, record: Uint8Array): void {
-    if (record.length > this.#segmentBytes || this.#index.rows.cached.of(row) !== 0) return;
-    const segment = this.#segmentFor(record.length);
-    segment.bytes.set(record, this.#place(segment, row));
+  /** Takes the record of a version, whole or in pieces. */
+  put(row: Row, ...pieces: readonly Uint8Array[]): void {
+    const length = lengthOf(pieces);
+    if (length > this.#segmentBytes || this.#index.rows.cached.of(row) !== 0) return;
+    const segment = this.#segmentFor(length);
+    let at = this.#place(segment, row);
+    for (const piece of pieces) {
+      segment.bytes.set(piece, at);
+      at += piece.length;
+    }
   }
 
   /** Takes a record that a read has loaded from the disk. */

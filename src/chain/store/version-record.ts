@@ -1,5 +1,5 @@
-import { noBytes } from '../../base/bytes.js';
-import { encoded } from '../../base/message-writer.js';
+import { lengthOf, noBytes } from '../../base/bytes.js';
+import { encoded, encodedInPieces } from '../../base/message-writer.js';
 import { type NameRange, namesOf } from '../../data/key-range.js';
 import type { KeyValue } from '../../data/key-value.js';
 import { deletedRangesOf } from '../../data/records.js';
@@ -8,7 +8,7 @@ import { KeyValue as WireKeyValue } from '../../gen/mvccpb/kv.js';
 import type { LogBlock } from '../../log/block.js';
 import { type Put, put, type WriteOp } from '../../log/engine.js';
 import { objectKey, objectPrefix, rangeDeletionKey, versionKey } from '../../log/keys.js';
-import { encodeSealed } from '../../log/record.js';
+import { encodeSealed, sealPieces, valueIn } from '../../log/record.js';
 import type { VersionRecord } from '../../log/stored-block.js';
 import { decodeEntry } from '../ledger/fold.js';
 import type { StagedEntry, StagedVersion } from '../ledger/ledger.js';
@@ -50,12 +50,43 @@ export function valueEndOf(recordBytes: number, lease: string | undefined): numb
   return recordBytes - 1 - Math.ceil(BigInt(lease).toString(2).length / 7);
 }
 
+/** From this length on, a value is not copied from its block into its record. */
+export const uncopiedValueBytesMin = 6 << 10;
+
+/** Keeps a long value as a view of its block. Copies that wait for the disk would cause full garbage collections. */
+class RecordInPieces implements VersionRecord {
+  readonly key: Uint8Array;
+  readonly pieces: readonly Uint8Array[];
+  readonly value: Uint8Array;
+  readonly valueStart: number;
+  address = 0;
+
+  constructor(key: Uint8Array, wire: WireKeyValue, lease: string | undefined) {
+    const pieces = encodedInPieces(WireKeyValue, wire);
+    this.key = key;
+    this.pieces = sealPieces(key, pieces);
+    this.value = wire.value;
+    this.valueStart = valueEndOf(lengthOf(pieces), lease) - wire.value.length;
+  }
+
+  get sealed(): Uint8Array {
+    return Buffer.concat(this.pieces);
+  }
+
+  get bytes(): Uint8Array {
+    return valueIn(this.sealed);
+  }
+}
+
 /** Encodes a version only once. */
 export function recordOf(key: Uint8Array, version: StagedVersion): VersionRecord {
   const { index, revision, value = noBytes, lease } = version;
-  if (version.record === undefined) {
-    const name = versionKey(index, key, version.value === undefined);
-    const { bytes, sealed } = encodeSealed(name, WireKeyValue, wireOf(key, revision, version));
+  if (version.record !== undefined) return version.record;
+  const name = versionKey(index, key, version.value === undefined);
+  const wire = wireOf(key, revision, version);
+  if (value.length >= uncopiedValueBytesMin) version.record = new RecordInPieces(name, wire, lease);
+  else {
+    const { bytes, sealed } = encodeSealed(name, WireKeyValue, wire);
     const valueStart = valueEndOf(bytes.length, lease) - value.length;
     version.record = { key: name, bytes, sealed, value, valueStart, address: 0 };
   }

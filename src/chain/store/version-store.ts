@@ -1,4 +1,4 @@
-import { copyOf, fromMapKey, toMapKey } from '../../base/bytes.js';
+import { copyOf, fromMapKey, lengthOf, toMapKey } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { RunningReads } from '../../base/running-reads.js';
 import type { NameRange } from '../../data/key-range.js';
@@ -238,10 +238,11 @@ export class VersionStore {
   commit(key: Uint8Array, version: StagedVersion, name = toMapKey(key)): void {
     const { index } = this;
     if (version.value === undefined && !index.rows.exists(index.newest(name))) return;
-    const { bytes, address } = recordOf(key, version);
-    const row = index.add(name, version, bytes.length);
-    index.rows.setAddress(row, address);
-    if (version.version > 0) this.#cache.put(row, bytes);
+    const record = recordOf(key, version);
+    const pieces = record.pieces?.slice(0, -1) ?? [record.bytes];
+    const row = index.add(name, version, lengthOf(pieces));
+    index.rows.setAddress(row, record.address);
+    if (version.version > 0) this.#cache.put(row, ...pieces);
   }
 
   deleteRange(deletion: NameRange & Version): void {

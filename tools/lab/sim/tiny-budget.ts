@@ -2,7 +2,7 @@ import type { Clock } from '../../../src/base/clock.js';
 import { type ResponseBudget, ResponseMemory } from '../../../src/rpc/response-budget.js';
 import type { Coverage } from './coverage.js';
 
-/** A budget counts values above 4 KiB, and etcd's responses above 16 KiB. */
+/** A budget counts values above 4 KiB, and etcd's responses above 16 KiB. From 6 KiB on, version records are in pieces. */
 export const countedValueBytes = 6 << 10;
 const fetchMs = 100;
 

@@ -645,6 +645,27 @@ export const store: readonly Mutant[] = [
     '',
   ),
   one(
+    'blobs: the checksum of a record in pieces covers only the last one',
+    'R18',
+    'log/record.ts',
+    'sum = crc32(piece, sum)',
+    'sum = crc32(piece)',
+  ),
+  one(
+    'blobs: the index counts the checksum of a record in pieces',
+    'R14',
+    'chain/store/version-store.ts',
+    'record.pieces?.slice(0, -1)',
+    'record.pieces',
+  ),
+  one(
+    'log: a cursor uses blocks that it has read ahead of a cut',
+    'R6',
+    'log/event-log.ts',
+    'if (read.cuts !== this.#cuts) return;',
+    '',
+  ),
+  one(
     'blobs: a read finds the value of an entry that was cut',
     'R17',
     'log/event-log.ts',
