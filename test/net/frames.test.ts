@@ -4,6 +4,7 @@ import t, { type Test } from 'tap';
 import { systemClock } from '../../src/base/clock.js';
 import { messageBytesMax } from '../../src/base/limits.js';
 import { encodedInPieces } from '../../src/base/message-writer.js';
+import { WatchService } from '../../src/gen/etcdserverpb/watch.js';
 import { RaftMessage, RaftService } from '../../src/gen/keychaindb/v1/raft.js';
 import { StreamClosing, StreamOpening } from '../../src/gen/keychaindb/v1/stream.js';
 import {
@@ -14,7 +15,7 @@ import {
   frameReader,
   writeHead,
 } from '../../src/net/frames/connection.js';
-import { stream } from '../../src/rpc/method.js';
+import { EncodedMessage, stream } from '../../src/rpc/method.js';
 import { RequestMemory } from '../../src/rpc/request-memory.js';
 import { ResponseMemory } from '../../src/rpc/response-budget.js';
 import type { Channel } from '../../src/wire/channel.js';
@@ -66,7 +67,7 @@ async function serving(t: Test): Promise<Served> {
   return { ...served, address: listener.address };
 }
 
-function dial(t: Test, { address }: Served): Socket {
+function dial(t: Test, { address }: { address: string }): Socket {
   const socket = connect(Number(address.split(':')[1]), '127.0.0.1');
   t.teardown(() => socket.destroy());
   return socket;
@@ -182,6 +183,22 @@ t.test('a message that stops arriving ends its stream', async (t) => {
   for (let second = 0; second <= 11; second += 1) served.arriving.tick();
   t.match(refusalIn(await answers), /no byte of it has arrived for 10 s/);
   t.match(served.closings, [/no byte of it has arrived/]);
+});
+
+t.test("etcd's streams are refused, because frames can't send an answer in parts", async (t) => {
+  const watch = stream(WatchService.watch, (_call, channel) => ({
+    message: () => void channel.send(new EncodedMessage(0, Buffer.alloc(0)) as never),
+    closed: () => undefined,
+  }));
+  const listener = await listenWith([watch]);
+  t.teardown(() => listener.close());
+  const socket = dial(t, listener);
+  const request = framed(frameKind.message, Buffer.alloc(0));
+  socket.write(Buffer.concat([opening(WatchService.watch.path), request]));
+  t.equal(
+    refusalIn(await answersOn(socket)),
+    '/etcdserverpb.Watch/Watch is not served over frames: use gRPC',
+  );
 });
 
 t.test('the end of a connection without a reason closes the channel', async (t) => {

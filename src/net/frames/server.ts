@@ -23,6 +23,9 @@ import {
   saidIn,
 } from './connection.js';
 
+/** etcd's streams may answer with an `EncodedMessage`, which frames can't send. */
+const etcdPrefix = '/etcdserverpb.';
+
 /** Serves the streams of a guard to processes that send them as frames. */
 export class FramedServer {
   readonly #guard: Guard;
@@ -100,8 +103,11 @@ class Accepted implements FrameHandler, Arrival {
     const method = guard.find(path);
     const refusal = guard.admit(call, path, ruleFor(path));
     if (refusal !== undefined) this.refuse(refusal);
-    else if (method?.kind === 'stream') this.#serve(method, call);
-    else this.refuse(new KeychainError('BAD_REQUEST', `this process serves no stream ${path}`));
+    else if (method?.kind !== 'stream')
+      this.refuse(new KeychainError('BAD_REQUEST', `this process serves no stream ${path}`));
+    else if (path.startsWith(etcdPrefix))
+      this.refuse(new KeychainError('BAD_REQUEST', `${path} is not served over frames: use gRPC`));
+    else this.#serve(method, call);
   }
 
   #serve(method: StreamMethod, call: Call): void {
