@@ -157,8 +157,7 @@ async function* versionsAt(
   // The engine reads a page of blob references at a time. Without a limit, the next scan would read most of them again.
   const meanBytes = (index.bytes + 1) / (index.rows.size + 1);
   const limit = Math.min(scannedRecords, Math.ceil((scannedChunks * chunkBytes) / meanBytes));
-  let hasMore = true;
-  const scan = async (): Promise<readonly SnapshotRecord[]> => {
+  for (let hasMore = true; hasMore; ) {
     const records: SnapshotRecord[] = [];
     let [bytes, scanned] = [0, 0];
     hasMore = false;
@@ -183,13 +182,6 @@ async function* versionsAt(
     if (index !== versions.index) throw replaced();
     if (shownEntries.size > rememberedKeys) shownEntries.clear();
     found += records.length;
-    return records;
-  };
-  for (let reading: ReturnType<typeof scan> | undefined = scan(); reading !== undefined; ) {
-    const records: readonly SnapshotRecord[] = await reading;
-    // The disk reads while these records are sent. A stopped feed never awaits this scan, so its rejection is handled here.
-    reading = hasMore ? scan() : undefined;
-    reading?.catch(() => undefined);
     yield* inChunks(records, chunkBytes);
   }
   if (found === base.objects) return;
