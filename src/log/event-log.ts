@@ -124,15 +124,6 @@ interface Cursor {
   position: EntryId;
   /** The next blocks, if they were read from the disk. */
   loaded: LogBlock[];
-  /** The read-ahead of the blocks after `loaded`. Only the cursor of a follower has one. */
-  ahead?: DiskRead | undefined;
-}
-
-interface DiskRead {
-  readonly after: number;
-  /** The log's count of cuts when the read began. */
-  readonly cuts: number;
-  readonly blocks: Promise<LogBlock[]>;
 }
 
 /**
@@ -315,7 +306,7 @@ export class EventLog {
       next: (through) => {
         const isAtEnd = cursor.position.index >= Math.min(through, this.#last.index);
         if (isAtEnd || !this.#cursors.has(cursor)) return undefined;
-        return this.#advance(cursor) ?? this.#load(cursor).then(() => this.#readAhead(cursor));
+        return this.#advance(cursor) ?? this.#load(cursor);
       },
       close: () => this.#cursors.delete(cursor),
     };
@@ -539,43 +530,19 @@ export class EventLog {
       throw new KeychainError('CORRUPT', `the log has a gap: ${what}`);
     }
     cursor.position = block.end;
-    if (cursor.ahead !== undefined && cursor.ahead.after < block.end.index)
-      cursor.ahead = undefined;
     return block;
   }
 
   async #load(cursor: Cursor): Promise<void> {
-    const { position: after, ahead } = cursor;
-    cursor.ahead = undefined;
-    const read = ahead?.after === after.index ? ahead : this.#beginRead(after.index);
-    const blocks = await read.blocks;
+    const cuts = this.#cuts;
+    const after = cursor.position;
+    const blocks = await this.#readBlocks(after.index, () => this.#synced.index, readBlocksMax);
     refuseDropped(this, after);
-    if (read.cuts !== this.#cuts) return;
+    if (cuts !== this.#cuts) return;
     if (blocks.length === 0) {
       throw new KeychainError('CORRUPT', `the log has a gap: nothing follows entry ${after.index}`);
     }
     cursor.loaded = blocks;
-  }
-
-  /** The disk reads the next blocks while the caller sends the loaded ones. */
-  #readAhead(cursor: Cursor): void {
-    const end = cursor.loaded.at(-1)?.end.index ?? Infinity;
-    if (end >= this.#synced.index || !this.#cursors.has(cursor)) return;
-    const ahead = this.#beginRead(end);
-    cursor.ahead = ahead;
-    // The cursor reads these blocks again: by then the error may be over, or a cut may have removed its cause.
-    ahead.blocks.catch(() => {
-      if (cursor.ahead === ahead) cursor.ahead = undefined;
-    });
-  }
-
-  #beginRead(after: number): DiskRead {
-    const cuts = this.#cuts;
-    return {
-      after,
-      cuts,
-      blocks: this.#readBlocks(after, () => this.#synced.index, readBlocksMax),
-    };
   }
 
   /**

@@ -406,47 +406,6 @@ t.test('a follower that reads the disk while a cut comes gets nothing that was c
   t.equal(await read, '1/2 1/3 2/4');
 });
 
-/** A cursor that has loaded the first blocks of a log from the disk, and has given none. */
-async function loadedCursor(count: number) {
-  const engine = new HeldEngine((await filled(count)).crash({ power: true }));
-  engine.holds = false;
-  const { log } = await open(engine);
-  const f = following(log, origin);
-  await f.cursor.next(Infinity);
-  await turns();
-  return { engine, log, f };
-}
-
-t.test('a cursor reads its next blocks before it has given the loaded ones', async (t) => {
-  const { engine, f } = await loadedCursor(100);
-  const scans = t.capture(engine, 'scan', engine.scan);
-  t.equal(await f.read(), ends(blocks(origin, 100)));
-  t.equal(scans().length, 0);
-});
-
-t.test('a cursor gives no block that it has read ahead of a cut', async (t) => {
-  const { log, f } = await loadedCursor(100);
-  t.equal(await f.read(() => 64), ends(blocks(origin, 64)));
-  log.cut(at(65));
-  const later = blocks(at(65), 2, { generation: 2 });
-  log.append(later);
-  t.equal(await f.read(), ends([block(at(64)), ...later]));
-});
-
-t.test('a cursor reads again if its read-ahead has failed', async (t) => {
-  const engine = new HeldEngine(await filled(100));
-  const { log } = await open(engine);
-  const f = following(log, origin);
-  const loading = f.cursor.next(Infinity);
-  const failing = Promise.reject(new Error('too many open files'));
-  failing.catch(() => undefined);
-  engine.scanGate = failing;
-  await loading;
-  await turns();
-  engine.scanGate = undefined;
-  t.equal(await f.read(), ends(blocks(origin, 100)));
-});
-
 t.test('a failed sync ends the process: nothing after it is durable or settled', async (t) => {
   const memory = new MemoryEngine();
   const errors: unknown[] = [];

@@ -659,13 +659,6 @@ export const store: readonly Mutant[] = [
     'record.pieces',
   ),
   one(
-    'log: a cursor uses blocks that it has read ahead of a cut',
-    'R6',
-    'log/event-log.ts',
-    'if (read.cuts !== this.#cuts) return;',
-    '',
-  ),
-  one(
     'blobs: a read finds the value of an entry that was cut',
     'R17',
     'log/event-log.ts',
