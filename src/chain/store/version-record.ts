@@ -32,11 +32,31 @@ function wireOf(key: Uint8Array, modRevision: number, content: Content): WireKey
   return { key, createRevision, modRevision, version, value, lease: signed };
 }
 
+/**
+ * V8 would pretenure an object literal once a whole page has survived a collection. Each dead version would then keep its record, and
+ * a backup would cause full collections.
+ */
+class DecodedVersion implements KeyValue {
+  readonly value: Uint8Array;
+  readonly createRevision: number;
+  readonly modRevision: number;
+  readonly version: number;
+  readonly index: number;
+  readonly lease: string | undefined;
+
+  constructor({ value, createRevision, modRevision, version, lease }: WireKeyValue, index: number) {
+    this.value = value;
+    this.createRevision = createRevision;
+    this.modRevision = modRevision;
+    this.version = version;
+    this.index = index;
+    this.lease = lease === '0' ? undefined : String(BigInt.asUintN(64, BigInt(lease)));
+  }
+}
+
 /** The value is a view of the record. A deletion has version 0. */
 export function decodeVersion(record: Uint8Array, index: number): KeyValue {
-  const { value, createRevision, modRevision, version, lease: id } = WireKeyValue.decode(record);
-  const lease = id === '0' ? undefined : String(BigInt.asUintN(64, BigInt(id)));
-  return { value, createRevision, modRevision, version, index, lease };
+  return new DecodedVersion(WireKeyValue.decode(record), index);
 }
 
 export function decodeRangeDeletion(record: Uint8Array, index: number): NameRange & Version {
