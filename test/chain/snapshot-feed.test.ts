@@ -194,6 +194,16 @@ t.test('keys are counted in slices, and each key is looked up once', async (t) =
   t.same(calls, { finds: 5, scans: 4 });
 });
 
+t.test('the sender holds the records of one scan at a time', async (t) => {
+  const store = await sender();
+  const scans = t.capture(store.log, 'sealedPages', store.log.sealedPages);
+  let scansAtFirstChunk: number | undefined;
+  await snapshotOf(store, 3, () => {
+    scansAtFirstChunk ??= scans().filter(({ args }) => args[0].limit !== undefined).length;
+  });
+  t.equal(scansAtFirstChunk, 1);
+});
+
 /** A store that got so many records of the state at an entry. */
 async function brokenOff(index: number, records: number) {
   const { base, chunks } = await snapshotOf(await sender(index), 2);

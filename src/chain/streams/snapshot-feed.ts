@@ -25,8 +25,8 @@ const versionsLevel = 2;
 const sealedLevel = 3;
 /** Chunks that one scan reads. No iterator waits for the follower: it would keep deleted tables on the disk. */
 const scannedChunks = 16;
-/** Each record has two buffers of its own. The garbage collector pauses for long if many of them survive. */
-const scannedRecords = 2_048;
+/** Writes wait while the records of a scan are checked, and the garbage collector pauses for long if many of them survive. */
+const scannedRecords = 1_024;
 /** Counting a key takes about as long as sending so many bytes. */
 const countBytes = 16;
 /** A scan remembers its look-ups for this many keys with several records. Each look-up walks all later versions of its key. */
@@ -144,6 +144,17 @@ export class SnapshotFeed {
   }
 }
 
+/** V8 would pretenure an object literal once a whole scan has survived a collection. Dead records would then keep their values. */
+class ScannedRecord implements SnapshotRecord {
+  readonly key: Uint8Array;
+  readonly value: Uint8Array;
+
+  constructor(key: Uint8Array, value: Uint8Array) {
+    this.key = key;
+    this.value = value;
+  }
+}
+
 /** The version records of the state at a base, checked and with their checksums, in the order in which they lie on the disk. */
 async function* versionsAt(
   { log, versions, chunkBytes }: SnapshotSource,
@@ -169,7 +180,7 @@ async function* versionsAt(
         const shown = shownEntries.get(name) ?? index.rows.entry.of(index.find(name, revision));
         if (shown === entry) {
           unseal(key, sealed);
-          records.push({ key, value: sealed });
+          records.push(new ScannedRecord(key, sealed));
         } else shownEntries.set(name, shown);
       }
       gte = afterKey(page.at(-1)?.[0] ?? gte);
