@@ -1,7 +1,7 @@
 import { constants, read } from 'node:fs';
 import { type FileHandle, open, readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { noBytes } from '../base/bytes.js';
+import { lengthOf, noBytes } from '../base/bytes.js';
 import { descriptorReserve, descriptorsMax } from '../base/process-usage.js';
 import { type BlobFiles, blobFileName, blobFileNumber } from './engine.js';
 import { syncFolder } from './open-database.js';
@@ -82,7 +82,7 @@ export class BlobFolder implements BlobFiles {
   }
 
   append(file: number, offset: number, values: readonly Uint8Array[]): Promise<void> {
-    const bytes = values.reduce((sum, { length }) => sum + length, 0);
+    const bytes = lengthOf(values);
     return this.#write(bytes, async () => {
       await this.#withFile(file, offset === 0, (handle) => writeAll(handle, offset, values, bytes));
       if (offset === 0) await syncFolder(this.#location);

@@ -1,5 +1,5 @@
 import { status } from '@grpc/grpc-js';
-import { noBytes } from '../../base/bytes.js';
+import { lengthOf, noBytes } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { messageBytesMax } from '../../base/limits.js';
 import { Call, type Connection } from '../../rpc/call.js';
@@ -172,7 +172,7 @@ export class GrpcCall extends Call {
   }
 
   #sendShared(pieces: readonly Uint8Array[], taken?: () => void): void {
-    const length = pieces.reduce((sum, piece) => sum + piece.length, 0);
+    const length = lengthOf(pieces);
     this.onSent?.(length);
     this.#send(noBytes, undefined, length);
     for (const [at, piece] of pieces.entries()) {
