@@ -4,7 +4,7 @@ import t, { type Test } from 'tap';
 import { systemClock } from '../../src/base/clock.js';
 import { messageBytesMax } from '../../src/base/limits.js';
 import { encodedInPieces } from '../../src/base/message-writer.js';
-import { WatchService } from '../../src/gen/etcdserverpb/watch.js';
+import { WatchResponse, WatchService } from '../../src/gen/etcdserverpb/watch.js';
 import { RaftMessage, RaftService } from '../../src/gen/keychaindb/v1/raft.js';
 import { StreamClosing, StreamOpening } from '../../src/gen/keychaindb/v1/stream.js';
 import {
@@ -185,20 +185,28 @@ t.test('a message that stops arriving ends its stream', async (t) => {
   t.match(served.closings, [/no byte of it has arrived/]);
 });
 
-t.test("etcd's streams are refused, because frames can't send an answer in parts", async (t) => {
+t.test('an answer in parts ends its stream, after the answers before it', async (t) => {
+  const answer = WatchResponse.decode(Buffer.alloc(0));
+  const closings: string[] = [];
   const watch = stream(WatchService.watch, (_call, channel) => ({
-    message: () => void channel.send(new EncodedMessage(0, Buffer.alloc(0)) as never),
-    closed: () => undefined,
+    message: () => {
+      for (const each of [answer, new EncodedMessage(0, Buffer.alloc(0)), answer])
+        channel.send(each as WatchResponse);
+    },
+    closed: (reason) => void closings.push(reason),
   }));
   const listener = await listenWith([watch]);
   t.teardown(() => listener.close());
   const socket = dial(t, listener);
   const request = framed(frameKind.message, Buffer.alloc(0));
   socket.write(Buffer.concat([opening(WatchService.watch.path), request]));
-  t.equal(
-    refusalIn(await answersOn(socket)),
-    '/etcdserverpb.Watch/Watch is not served over frames: use gRPC',
+  const frames = await answersOn(socket);
+  t.same(
+    frames.map(({ kind }) => kind),
+    [frameKind.opened, frameKind.message, frameKind.closing],
   );
+  t.equal(refusalIn(frames), 'frames cannot carry this answer: use gRPC');
+  t.same(closings, [refusalIn(frames)]);
 });
 
 t.test('the end of a connection without a reason closes the channel', async (t) => {

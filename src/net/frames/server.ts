@@ -6,10 +6,10 @@ import { isProxy } from '../../rpc/certified-user.js';
 import { type Guard, shuttingDown } from '../../rpc/guard.js';
 import { headersOf } from '../../rpc/handshake.js';
 import type { Peer } from '../../rpc/identity.js';
-import type { StreamMethod } from '../../rpc/method.js';
+import { EncodedMessage, type StreamMethod } from '../../rpc/method.js';
 import type { Arrival } from '../../rpc/request-memory.js';
 import { ruleFor } from '../../rpc/rules.js';
-import { StreamChannel } from '../../wire/stream-channel.js';
+import { type MessageStream, StreamChannel } from '../../wire/stream-channel.js';
 import { OpenConnections } from '../socket/sockets.js';
 import { peerOf } from '../tls/peer.js';
 import {
@@ -22,9 +22,6 @@ import {
   introductionOf,
   saidIn,
 } from './connection.js';
-
-/** etcd's streams may answer with an `EncodedMessage`, which frames can't send. */
-const etcdPrefix = '/etcdserverpb.';
 
 /** Serves the streams of a guard to processes that send them as frames. */
 export class FramedServer {
@@ -103,11 +100,8 @@ class Accepted implements FrameHandler, Arrival {
     const method = guard.find(path);
     const refusal = guard.admit(call, path, ruleFor(path));
     if (refusal !== undefined) this.refuse(refusal);
-    else if (method?.kind !== 'stream')
-      this.refuse(new KeychainError('BAD_REQUEST', `this process serves no stream ${path}`));
-    else if (path.startsWith(etcdPrefix))
-      this.refuse(new KeychainError('BAD_REQUEST', `${path} is not served over frames: use gRPC`));
-    else this.#serve(method, call);
+    else if (method?.kind === 'stream') this.#serve(method, call);
+    else this.refuse(new KeychainError('BAD_REQUEST', `this process serves no stream ${path}`));
   }
 
   #serve(method: StreamMethod, call: Call): void {
@@ -123,9 +117,26 @@ class Accepted implements FrameHandler, Arrival {
     try {
       const handler = this.#guard.open(method, call, this.#channel);
       this.#stream = stream;
-      this.#channel.attach(stream, handler);
+      this.#channel.attach(this.#withoutParts(stream), handler);
     } catch (error) {
       this.refuse(KeychainError.from(error));
     }
+  }
+
+  /** etcd's Watch sends a huge revision in parts. A frame can't carry that, so the stream ends before it. */
+  #withoutParts(stream: FramedStream<unknown, unknown>): MessageStream<unknown> {
+    let isRefused = false;
+    return {
+      inLaterTurn: stream.inLaterTurn,
+      hasRoom: (underway) => stream.hasRoom(underway),
+      end: (reason, error) => stream.end(reason, error),
+      write: (message, taken) => {
+        isRefused ||= message instanceof EncodedMessage;
+        if (!isRefused) return stream.write(message, taken);
+        const error = new KeychainError('BAD_REQUEST', 'frames cannot carry this answer: use gRPC');
+        stream.end(error.message, error);
+        this.#channel.ended(error.message);
+      },
+    };
   }
 }
