@@ -16,7 +16,7 @@ import { cleanUp, etcdVersion, flagsOf, run } from './programs.js';
 import { alternate, attempt, compare, printRow, printTable, say, shown } from './report.js';
 import { chosen, type Settings } from './settings.js';
 
-const rows = { 'beside-etcd': besideEtcd, life } as const;
+const rows = { 'beside-etcd': besideEtcd, life, scrub, comparison } as const;
 export const largeRows = Object.keys(rows) as (keyof typeof rows)[];
 
 interface Size {
@@ -27,6 +27,8 @@ interface Size {
 const stepMsMax = 3_600_000;
 const loadSeconds = 6;
 const probed = { key: btoa('probe') };
+/** At the default share, one pass over a large store takes hours. */
+const fastestChecks = ['--compare-share=1', '--compare-interval=1s'];
 
 export async function large(settings: Settings): Promise<void> {
   for (const row of chosen(largeRows, settings.rows)) {
@@ -84,12 +86,21 @@ async function figuresOf(product: Product, size: Size): Promise<Figures> {
   return figures;
 }
 
-/** A step that `--rounds` repeats overwrites all keys, and compacts. Each check reads all values of the last one. */
-async function life(size: Size, { rounds, batch, memoryMib }: Settings): Promise<void> {
+interface FilledStore {
+  readonly lab: Lab;
+  readonly first: LabProcess;
+  /** Makes the memory limit of one further process. */
+  capped(): { readonly wrapper: readonly string[] };
+  load(name: string, pass: number, at?: LabProcess): Promise<unknown>;
+  /** Makes a step that runs beside 100 puts a second. */
+  busy(work: () => Promise<unknown>): () => Promise<number>;
+}
+
+/** Starts one server under the memory limit, and begins the table of steps with its fill. */
+async function filledStore(size: Size, { batch, memoryMib }: Settings): Promise<FilledStore> {
   const capped = () => ({ wrapper: withMemoryCap(memoryMib * 2 ** 20) });
   const lab = await startCluster({ count: 1, withoutIpc: true, placeOf: capped });
   const first = lab.named('s1');
-  const file = join(lab.dir, 'backup');
   const load = (name: string, pass: number, at = first) =>
     goClient(lab, { load: name, seconds: 0, ...size }, { batch, pass, endpoints: at.grpc });
   const busy = (work: () => Promise<unknown>) => () => besideWrites(first, 100, work);
@@ -101,6 +112,14 @@ async function life(size: Size, { rounds, batch, memoryMib }: Settings): Promise
     'p99 of 100 puts a second, ms',
   ]);
   await step('fill', first, () => load('fill:16', 0));
+  return { lab, first, capped, load, busy };
+}
+
+/** A step that `--rounds` repeats overwrites all keys, and compacts. Each check reads all values of the last one. */
+async function life(size: Size, settings: Settings): Promise<void> {
+  const { rounds } = settings;
+  const { lab, first, capped, load, busy } = await filledStore(size, settings);
+  const file = join(lab.dir, 'backup');
   for (let pass = 1; pass <= rounds; pass += 1) {
     await step('overwrite', first, () => load('fill:16', pass));
     await step(
@@ -133,23 +152,51 @@ async function life(size: Size, { rounds, batch, memoryMib }: Settings): Promise
   await step('check of all values', second, () => load('check:4', rounds, second));
 }
 
+async function scrub(size: Size, settings: Settings): Promise<void> {
+  const { lab, first, busy } = await filledStore(size, settings);
+  await restart(lab, fastestChecks);
+  const passed = () => metricRises(lab, 's1', 'keychaindb_store_checked_timestamp_seconds');
+  await step('scrub', first, busy(passed));
+}
+
+/** The second server compares its whole state with the first one's, and scrubs its own store meanwhile. */
+async function comparison(size: Size, settings: Settings): Promise<void> {
+  const { lab, capped, busy } = await filledStore(size, settings);
+  const second = await lab.addServer('s2', { ...capped(), flags: fastestChecks });
+  const joined = () => start(lab, 's2');
+  const passed = () => metricRises(lab, 's2', 'keychaindb_state_compared_index');
+  await step('join', second, busy(joined));
+  await step('comparison', second, busy(passed));
+}
+
+async function metricRises(lab: Lab, id: string, name: string): Promise<void> {
+  const read = async (): Promise<number> => {
+    const sample = new RegExp(`^${name}\\b.* (\\S+)$`, 'm').exec(await lab.metrics(id));
+    assert(sample !== null, `${id} has no metric ${name}`);
+    return Number(sample[1]);
+  };
+  const before = await read();
+  await until(`${name} rises at ${id}`, async () => (await read()) > before, stepMsMax, 2_000);
+}
+
+async function restart(lab: Lab, flags: readonly string[]): Promise<void> {
+  await lab.kill('s1');
+  lab.named('s1').flags = flags;
+  await start(lab, 's1');
+}
+
 /** Runs the first server with a new archive. `work` gets a function that waits for the first snapshot. */
 async function withArchive(
   lab: Lab,
   work: (saved: () => Promise<unknown>) => Promise<void>,
 ): Promise<void> {
   const archive = join(lab.dir, 'archive');
-  const restart = async (...flags: readonly string[]): Promise<void> => {
-    await lab.kill('s1');
-    lab.named('s1').flags = flags;
-    await start(lab, 's1');
-  };
   const isSaved = async (): Promise<boolean> =>
     (await readdir(archive, { recursive: true })).some((name) => /\/end-\d+$/.test(name));
   await writeFile(`${archive}.key`, randomBytes(32).toString('hex'), { mode: 0o600 });
-  await restart(`--archive=${archive}`, `--archive-key-file=${archive}.key`);
+  await restart(lab, [`--archive=${archive}`, `--archive-key-file=${archive}.key`]);
   await work(() => until('the archive has a snapshot', isSaved, stepMsMax, 2_000));
-  await restart();
+  await restart(lab, []);
   await rm(archive, { recursive: true });
 }
 
