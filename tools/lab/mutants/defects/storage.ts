@@ -659,6 +659,13 @@ export const store: readonly Mutant[] = [
     'record.pieces',
   ),
   one(
+    'log: a cursor uses blocks that it was reading during a cut',
+    'R6',
+    'log/event-log.ts',
+    'if (cuts !== this.#cuts) return;',
+    'if (cuts > this.#cuts) return;',
+  ),
+  one(
     'blobs: a read finds the value of an entry that was cut',
     'R17',
     'log/event-log.ts',
