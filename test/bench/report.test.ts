@@ -76,6 +76,16 @@ t.test(
   },
 );
 
+t.test('a profile leaves out the time of its own start', async (t) => {
+  const nodes = [
+    { functionName: 'dispatch', url: '' },
+    { functionName: 'post', url: 'node:inspector' },
+    { functionName: 'fold', url: 'file:///k/dist/src/chain/fold.js' },
+  ].map((frame, id) => ({ id, callFrame: { ...frame, lineNumber: 0 } }));
+  const profile = { nodes, samples: [0, 1, 2], timeDeltas: [300, 300, 400] };
+  t.same(byOwner([profile]), [{ name: 'src/chain', part: 1 }]);
+});
+
 t.test('a profile names the modules inside a bundle', async (t) => {
   const bundle =
     '// dist/src/log/keys.js\nfunction a() {}\n// dist/src/net/grpc/call.js\nfunction b() {}';

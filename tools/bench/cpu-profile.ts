@@ -72,9 +72,9 @@ function ownerOf(functionName: string, url: string): string {
   return url.startsWith('node:') ? 'node: others' : 'native calls';
 }
 
-/** The native `dispatch` is the inspector, which starts the profile. */
+/** The start of the profile shows as the inspector's module, or as its native `dispatch`. */
 function isWork({ functionName, url }: ProfileNode['callFrame']): boolean {
-  return url !== '' || !['(idle)', 'dispatch'].includes(functionName);
+  return url === '' ? !['(idle)', 'dispatch'].includes(functionName) : url !== 'node:inspector';
 }
 
 function shares(

@@ -8,7 +8,7 @@ import { fill, goClient, warmUp } from './go-client.js';
 import { tempDir } from './programs.js';
 import { printRow, printTable, shown } from './report.js';
 import { chosen, type Settings } from './settings.js';
-import { defaultKeys, speedRows } from './speed.js';
+import { defaultKeys, loadOf, speedRows } from './speed.js';
 
 const selfProfile = new URL('self-profile.js', import.meta.url);
 const sharesShown = 15;
@@ -17,7 +17,7 @@ export const profileRows = [...speedRows.filter((row) => !row.startsWith('cold-'
 
 /** Shows the code that uses the main threads of three warm servers under etcd's Go client, by V8's profiles. */
 export async function profile(settings: Settings): Promise<void> {
-  const { seconds, rows = ['put:128', 'update:1', 'watched:64'] } = settings;
+  const { bytes, seconds, rows = ['put:128', 'update:1', 'watched:64'] } = settings;
   const keys = settings.keys?.[0] ?? defaultKeys[0];
   const dir = settings.profiles === undefined ? await tempDir() : resolve(settings.profiles);
   await mkdir(dir, { recursive: true });
@@ -26,11 +26,12 @@ export async function profile(settings: Settings): Promise<void> {
   const toggle = (): void => {
     for (const id of cluster.ids) cluster.signal(id, 'SIGUSR2');
   };
-  await fill(cluster, { keys }, settings);
-  for (const [number, load] of chosen(profileRows, rows).entries()) {
-    await warmUp(cluster, { load, keys, seconds: settings.warmUp });
+  await fill(cluster, { keys, bytes }, settings);
+  for (const [number, row] of chosen(profileRows, rows).entries()) {
+    const load = loadOf(row, settings);
+    await warmUp(cluster, { load, keys, bytes, seconds: settings.warmUp });
     toggle();
-    const { perSecond, cpuMicros } = await goClient(cluster, { load, keys, seconds });
+    const { perSecond, cpuMicros } = await goClient(cluster, { load, keys, bytes, seconds });
     toggle();
     const files = cluster.processes.map((each) => join(dir, `${number}-${each.pid}.cpuprofile`));
     await until('the profiles are written', async () => files.every((file) => existsSync(file)));
