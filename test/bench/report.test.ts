@@ -1,8 +1,9 @@
+import { setImmediate } from 'node:timers/promises';
 import t from 'tap';
 import { byFunction, byOwner, unbundled } from '../../tools/bench/cpu-profile.js';
 import { answersIn, countsIn, grpcFrame } from '../../tools/bench/h2load.js';
 import { sharesIn } from '../../tools/bench/perf.js';
-import { alternate } from '../../tools/bench/report.js';
+import { alternate, together } from '../../tools/bench/report.js';
 import { chosen } from '../../tools/bench/settings.js';
 import { rowOf } from '../../tools/bench/speed.js';
 
@@ -137,4 +138,26 @@ t.test('each sample of perf counts for one kind of work', async (t) => {
   ];
   t.same(sharesIn(report.join('\n')), [10, 20, 30, 4, 11, 25]);
   t.throws(() => sharesIn(''), /no sample/);
+});
+
+t.test('sides that run together wait for each other, and then overlap', async (t) => {
+  const events: string[] = [];
+  const step = (name: string) => async (side: string) => {
+    events.push(`${side} begins to ${name}`);
+    if (side === 'a') await setImmediate();
+    events.push(`${side} ends`);
+    return side;
+  };
+  const pairs = await together(['a', 'b'], 2, (side) => step('prepare')(side).then(), step('run'));
+  const round = ['prepare', 'run'].flatMap((name) => [
+    `a begins to ${name}`,
+    `b begins to ${name}`,
+    'b ends',
+    'a ends',
+  ]);
+  t.same(events, [...round, ...round]);
+  t.same(pairs, [
+    ['a', 'b'],
+    ['a', 'b'],
+  ]);
 });

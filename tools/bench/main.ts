@@ -45,6 +45,7 @@ const { values, positionals } = parseArgs({
     pods: { type: 'string', default: '150' },
     workers: { type: 'string', default: '2' },
     beside: { type: 'string' },
+    together: { type: 'boolean', default: false },
     share: { type: 'string', default: '0.15' },
     stretch: { type: 'string' },
     'data-mb': { type: 'string', default: '1000' },
@@ -70,6 +71,7 @@ const settings: Settings = {
   pods: numberOf('pods', values.pods, 1),
   workers: numberOf('workers', values.workers, 1),
   beside: values.beside,
+  together: values.together,
   share: numberOf('share', values.share, 0.04),
   stretch: numberOf('stretch', values.stretch ?? `${Math.max(1, 1 / Number(values.share))}`, 1),
   dataMb: numberOf('data-mb', values['data-mb'], 1),
@@ -99,6 +101,8 @@ const wanted = (positionals.length > 0 ? positionals : ['speed', 'network', 'cos
 const known = wanted.flatMap(({ rows }) => rows);
 const unknown = settings.rows?.find((word) => !known.some((row) => fits(row, word)));
 if (unknown !== undefined) refuse(`there is no row "${unknown}": there are ${known.join(', ')}`);
+if (settings.together && (settings.beside === undefined || positionals.join() !== 'speed'))
+  refuse('--together compares two builds: use it with `speed --beside CHECKOUT` alone');
 
 for (const signal of ['SIGINT', 'SIGTERM']) {
   process.once(signal, () => void cleanUp().finally(() => process.exit(130)));

@@ -19,6 +19,21 @@ export async function alternate<Side, Result>(
   return pairs;
 }
 
+/** In each round both sides get ready, and then run at the same time. They share the cores, and every change of the machine's speed. */
+export async function together<Side, Result>(
+  [one, other]: Pair<Side>,
+  rounds: number,
+  prepare: (side: Side) => Promise<void>,
+  run: (side: Side) => Promise<Result>,
+): Promise<readonly Pair<Result>[]> {
+  const pairs: Pair<Result>[] = [];
+  for (let round = 0; round < rounds; round += 1) {
+    await Promise.all([prepare(one), prepare(other)]);
+    pairs.push(await Promise.all([run(one), run(other)]));
+  }
+  return pairs;
+}
+
 export function median(numbers: readonly number[]): number {
   const sorted = [...numbers].sort((a, b) => a - b);
   const middle = Math.floor(sorted.length / 2);

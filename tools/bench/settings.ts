@@ -22,6 +22,8 @@ export interface Settings {
   readonly workers: number;
   /** Another built checkout, for the parts `apis` and `speed`. */
   readonly beside: string | undefined;
+  /** The part `speed` loads both builds at the same time. */
+  readonly together: boolean;
   /** Part of one CPU that each server gets in the part `scaling`. */
   readonly share: number;
   /** The factor for the intervals of capped servers and of their writer. */

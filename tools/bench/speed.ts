@@ -15,6 +15,7 @@ import {
   printRow,
   printTable,
   shown,
+  together,
 } from './report.js';
 import { chosen, type Settings } from './settings.js';
 
@@ -66,7 +67,7 @@ export async function speed(settings: Settings): Promise<void> {
   for (const keys of settings.keys ?? defaultKeys) {
     for (const cluster of clusters) await fill(cluster, { keys, bytes, first }, settings);
     printTable(
-      `Through etcd's Go client, beside ${checkout ?? `etcd ${etcdVersion()}`}: ${shown(keys)} keys${bytes ? ` of ${shown(bytes)} bytes` : ''}${inFlight ? `, ${inFlight} in flight in each row` : ''}`,
+      `Through etcd's Go client, beside ${checkout ?? `etcd ${etcdVersion()}`}: ${shown(keys)} keys${bytes ? ` of ${shown(bytes)} bytes` : ''}${inFlight ? `, ${inFlight} in flight in each row` : ''}${settings.together ? ', both at the same time' : ''}`,
       headerOf(other),
     );
     for (const row of chosen(speedRows, settings.rows)) {
@@ -105,13 +106,17 @@ export async function roundsOf(
   for (const cluster of clusters) {
     if (!isCold(cluster)) await warmUp(cluster, { load, keys, bytes, seconds: settings.warmUp });
   }
-  return alternate(clusters, settings.rounds, async (cluster) => {
-    if (isCold(cluster)) {
-      await cluster.killAll();
-      await cluster.launch();
-    }
-    return goClient(cluster, { load, keys, bytes, seconds: settings.seconds });
-  });
+  const prepare = async (cluster: Lab): Promise<void> => {
+    if (!isCold(cluster)) return;
+    await cluster.killAll();
+    await cluster.launch();
+  };
+  const measure = (cluster: Lab): Promise<GoResult> =>
+    goClient(cluster, { load, keys, bytes, seconds: settings.seconds });
+  if (settings.together) return together(clusters, settings.rounds, prepare, measure);
+  return alternate(clusters, settings.rounds, (cluster) =>
+    prepare(cluster).then(() => measure(cluster)),
+  );
 }
 
 export function rowOf(
