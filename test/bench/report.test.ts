@@ -140,24 +140,29 @@ t.test('each sample of perf counts for one kind of work', async (t) => {
   t.throws(() => sharesIn(''), /no sample/);
 });
 
-t.test('sides that run together wait for each other, and then overlap', async (t) => {
+t.test('sides that run together wait for each other, and take turns to begin', async (t) => {
   const events: string[] = [];
   const step = (name: string) => async (side: string) => {
-    events.push(`${side} begins to ${name}`);
+    events.push(`${name} ${side}`);
     if (side === 'a') await setImmediate();
-    events.push(`${side} ends`);
+    events.push(`end ${side}`);
     return side;
   };
-  const pairs = await together(['a', 'b'], 2, (side) => step('prepare')(side).then(), step('run'));
-  const round = ['prepare', 'run'].flatMap((name) => [
-    `a begins to ${name}`,
-    `b begins to ${name}`,
-    'b ends',
-    'a ends',
+  const pairs = await together(['a', 'b'], 2, step('prepare'), step('run'));
+  t.same(events, [
+    ...['prepare a', 'prepare b', 'end b', 'end a', 'run a', 'run b', 'end b', 'end a'],
+    ...['prepare b', 'end b', 'prepare a', 'end a', 'run b', 'end b', 'run a', 'end a'],
   ]);
-  t.same(events, [...round, ...round]);
-  t.same(pairs, [
-    ['a', 'b'],
-    ['a', 'b'],
-  ]);
+  t.equal(pairs.join(' '), 'a,b a,b');
+});
+
+t.test('a side that fails does not leave the other one running', async (t) => {
+  let hasEnded = false;
+  const run = async (side: string) => {
+    if (side === 'a') throw new Error('the client gave up');
+    await setImmediate();
+    hasEnded = true;
+  };
+  await t.rejects(together(['a', 'b'], 1, setImmediate, run), /gave up/);
+  t.ok(hasEnded);
 });

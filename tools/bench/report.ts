@@ -1,4 +1,4 @@
-/* Alternating rounds, their medians, and tables in Markdown whose rows are printed as soon as they are known. */
+/* Rounds of two sides, their medians, and tables in Markdown whose rows are printed as soon as they are known. */
 
 /** What is measured, and what it is compared with. */
 export type Pair<Each> = readonly [Each, Each];
@@ -23,15 +23,28 @@ export async function alternate<Side, Result>(
 export async function together<Side, Result>(
   [one, other]: Pair<Side>,
   rounds: number,
-  prepare: (side: Side) => Promise<void>,
+  prepare: (side: Side) => Promise<unknown>,
   run: (side: Side) => Promise<Result>,
 ): Promise<readonly Pair<Result>[]> {
   const pairs: Pair<Result>[] = [];
   for (let round = 0; round < rounds; round += 1) {
-    await Promise.all([prepare(one), prepare(other)]);
-    pairs.push(await Promise.all([run(one), run(other)]));
+    const isSwapped = round % 2 === 1;
+    const sides: Pair<Side> = isSwapped ? [other, one] : [one, other];
+    await onBoth(sides, prepare);
+    const [first, second] = await onBoth(sides, run);
+    pairs.push(isSwapped ? [second, first] : [first, second]);
   }
   return pairs;
+}
+
+/** Rejects only when both sides have ended, so that no work reaches into the next row. */
+async function onBoth<Side, Result>(
+  [one, other]: Pair<Side>,
+  work: (side: Side) => Promise<Result>,
+): Promise<Pair<Result>> {
+  const both = [work(one), work(other)] as const;
+  await Promise.allSettled(both);
+  return Promise.all(both);
 }
 
 export function median(numbers: readonly number[]): number {

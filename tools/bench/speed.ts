@@ -1,4 +1,4 @@
-/* The first table: throughput and latency of three servers beside three members of etcd. The other cluster is idle meanwhile. */
+/* The first table: throughput and latency of three servers beside three members of etcd. Without --together, the other cluster is idle meanwhile. */
 
 import type { Lab } from '../lab/processes/cluster.js';
 import { residentMb } from '../lab/processes/usage.js';
