@@ -24,6 +24,7 @@ import {
 import { shell } from './shell/shell.js';
 import { print } from './terminal/output.js';
 import { failed, keepDebuggerShut } from './terminal/process.js';
+import { avoidDeadlockAtExit } from './v8/exit.js';
 import { tuneV8 } from './v8/tuning.js';
 import { archive } from './verbs/archive-verbs.js';
 import { auth, role, user } from './verbs/auth-verbs.js';
@@ -46,6 +47,7 @@ import { append, cas, compact, del, incr, put, txn } from './verbs/write-verbs.j
 /** Parses the arguments and runs a verb; sets the exit code (docs/reference/errors.md). */
 export async function run(argv: readonly string[]): Promise<void> {
   keepDebuggerShut();
+  avoidDeadlockAtExit();
   tuneV8('command');
   dropForeignVariables(process.env);
   try {

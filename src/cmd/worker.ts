@@ -5,6 +5,7 @@ import type { HealthCheck } from '../net/http/health.js';
 import { startServer } from '../server/roles/server.js';
 import { proxyProcess } from './roles.js';
 import { failed, keepDebuggerShut } from './terminal/process.js';
+import { avoidDeadlockAtExit } from './v8/exit.js';
 import { tuneV8 } from './v8/tuning.js';
 import { Channel, ownAnswer, siblingsOf } from './workers/siblings.js';
 import type { FromPrimary, FromWorker, WorkerPlan } from './workers/workers.js';
@@ -15,6 +16,7 @@ import type { FromPrimary, FromWorker, WorkerPlan } from './workers/workers.js';
 const gatheredMs = 2_000;
 
 keepDebuggerShut();
+avoidDeadlockAtExit();
 tuneV8('command');
 try {
   await work();
