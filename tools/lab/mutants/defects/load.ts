@@ -198,6 +198,13 @@ export const load: readonly Mutant[] = [
     '',
   ),
   one(
+    'load: an exit waits for a compiler that needs a collection',
+    'exit',
+    'cmd/v8/exit.ts',
+    "process.once('exit', makeRoom);",
+    '',
+  ),
+  one(
     'load: a late keepalive ends its stream',
     'keepalives',
     'etcd/lease.ts',
