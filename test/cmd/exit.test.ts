@@ -26,7 +26,7 @@ for (const tuning of ['on', 'off']) {
       process.execPath,
       [...flags, main, 'server', '--config', `${main}.missing.yml`],
       {
-        env: { KEYCHAINDB_V8_TUNING: tuning },
+        env: { ...process.env, KEYCHAINDB_V8_TUNING: tuning },
         encoding: 'utf8',
         timeout: 30_000,
         killSignal: 'SIGKILL',
