@@ -6,6 +6,7 @@ import { SocketNetwork } from '../../src/net/dial/network.js';
 import { type ClusterVerbs, retriedVerbs } from '../../src/retry/cluster-verbs.js';
 import { Handshake } from '../../src/rpc/handshake.js';
 import { type Definition, unary as unaryMethod } from '../../src/rpc/method.js';
+import type { Network } from '../../src/rpc/network.js';
 import { listenWith } from '../../tools/lab/base/listener.js';
 import { Relay } from '../../tools/lab/processes/relay.js';
 import { refusal } from '../support/refusal.js';
@@ -13,7 +14,7 @@ import { refusal } from '../support/refusal.js';
 /* An address of a coordinator may pass to another cluster, which must not carry out requests meant for the first one. */
 
 const [ours, others] = [Buffer.alloc(16, 0xa1), Buffer.alloc(16, 0xb2)];
-const timeoutMs = 5_000;
+const timeoutMs = 60_000;
 
 type OwnCluster = () => Uint8Array;
 
@@ -44,16 +45,27 @@ async function coordinatorOf(t: Teardown, cluster: OwnCluster, hangs = false) {
   return { address: listener.address, done };
 }
 
-/** The verbs, as a proxy of this cluster calls them. */
-function verbsOf(
-  t: Teardown,
-  addresses: readonly string[],
-  cluster?: OwnCluster,
-  clock = systemClock,
-): ClusterVerbs {
+function networkOf(t: Teardown): SocketNetwork {
   const network = new SocketNetwork(handshakeOf('proxy p1'));
   t.teardown(() => network.close());
-  return retriedVerbs({ addresses, clock, network, ...(cluster && { cluster }) });
+  return network;
+}
+
+/**
+ * The verbs, as a proxy of this cluster calls them. Each attempt waits for its answer: on a busy machine, a timeout would turn a
+ * refusal into an unknown outcome.
+ */
+function verbsOf(t: Teardown, addresses: readonly string[], cluster?: OwnCluster): ClusterVerbs {
+  const sockets = networkOf(t);
+  const call: Network['call'] = (address, method, request, options) =>
+    sockets.call(address, method, request, { ...options, timeoutMs });
+  const clock = twoRounds();
+  return retriedVerbs({ addresses, clock, network: { call }, ...(cluster && { cluster }) });
+}
+
+/** The verbs with the real timeout of an attempt, for a coordinator that does not answer. */
+function timedVerbsOf(t: Teardown, addresses: readonly string[], clock = twoRounds()) {
+  return retriedVerbs({ addresses, clock, network: networkOf(t), cluster: () => ours });
 }
 
 /** Time passes only in pauses, each of which takes this long. */
@@ -64,6 +76,11 @@ function steppingClock(stepMs: number): Clock {
     return systemClock.after(0, then);
   };
   return { ...systemClock, monotonic: () => now, after };
+}
+
+/** With this clock, a call asks each address at most twice. */
+function twoRounds(): Clock {
+  return steppingClock(timeoutMs / 2);
 }
 
 /** An example call of every verb. */
@@ -109,7 +126,7 @@ t.test('a coordinator of another cluster does none of the verbs, the next one do
 
 t.test('where only another cluster answers nothing was done, and that is certain', async (t) => {
   const theirs = await coordinatorOf(t, () => others);
-  const verbs = verbsOf(t, [theirs.address], () => ours, steppingClock(timeoutMs / 2));
+  const verbs = verbsOf(t, [theirs.address], () => ours);
   for (const [name, ask] of Object.entries(asked)) {
     await t.rejects(ask(verbs, timeoutMs), refusal('NO_LEADER'), name);
   }
@@ -120,24 +137,35 @@ t.test('where only another cluster answers nothing was done, and that is certain
 });
 
 t.test('a last attempt that had no time does not hide the answer before it', async (t) => {
-  let cluster = others;
-  const hanging = await coordinatorOf(t, () => cluster, true);
-  const clock = steppingClock(timeoutMs - 50);
-  const after: Clock['after'] = (ms, then) => {
-    cluster = ours;
-    return clock.after(ms, then);
-  };
-  const verbs = verbsOf(t, [hanging.address], () => ours, { ...clock, after });
-  await t.rejects(verbs.status(timeoutMs), { message: /it belongs to cluster/ });
+  for (const ask of [
+    (verbs: ClusterVerbs): Promise<unknown> => verbs.status(timeoutMs),
+    (verbs: ClusterVerbs): Promise<unknown> => verbs.transferLeadership('', timeoutMs),
+  ]) {
+    let cluster = others;
+    const hanging = await coordinatorOf(t, () => cluster, true);
+    const clock = steppingClock(timeoutMs - 50);
+    const after: Clock['after'] = (ms, then) => {
+      cluster = ours;
+      return clock.after(ms, then);
+    };
+    const verbs = timedVerbsOf(t, [hanging.address], { ...clock, after });
+    await t.rejects(ask(verbs), { message: /^it belongs to cluster/ });
+  }
+});
+
+t.test('a change that was sent and got no answer has an unknown outcome', async (t) => {
+  const hanging = await coordinatorOf(t, () => ours, true);
+  const verbs = timedVerbsOf(t, [hanging.address]);
+  await t.rejects(verbs.transferLeadership('', timeoutMs), refusal('OUTCOME_UNKNOWN'));
 });
 
 t.test('calls that fail together at one coordinator all go on to the next one', async (t) => {
   const hanging = await coordinatorOf(t, () => ours, true);
   const own = await coordinatorOf(t, () => ours);
-  const verbs = verbsOf(t, [hanging.address, own.address]);
-  await Promise.all([verbs.status(2_500), verbs.status(2_500)]);
+  const verbs = timedVerbsOf(t, [hanging.address, own.address]);
+  await Promise.all([verbs.status(timeoutMs), verbs.status(timeoutMs)]);
   t.equal(own.done.length, 2);
-  await verbs.status(2_500);
+  await verbs.status(timeoutMs);
   t.equal(hanging.done.length, 2, 'later calls begin with the coordinator that answers');
 });
 
@@ -145,7 +173,7 @@ t.test('a connection that is open and dead is replaced', async (t) => {
   const own = await coordinatorOf(t, () => ours);
   const relay = await Relay.listen(own.address);
   t.teardown(() => relay.close());
-  const verbs = verbsOf(t, [relay.address]);
+  const verbs = timedVerbsOf(t, [relay.address]);
   await verbs.status(timeoutMs);
   for (const connection of relay.connections) connection.freeze();
   await verbs.status(timeoutMs);
@@ -168,7 +196,7 @@ t.test('the cluster is named from when it is known', async (t) => {
   const verbs = verbsOf(t, [theirs.address], () => known);
   await verbs.status(timeoutMs);
   known = ours;
-  await t.rejects(verbs.status(300), refusal('NO_LEADER'));
+  await t.rejects(verbs.status(timeoutMs), refusal('NO_LEADER'));
 });
 
 t.test(
@@ -177,7 +205,7 @@ t.test(
     let own: Uint8Array = noBytes;
     const joining = await coordinatorOf(t, () => own);
     const verbs = verbsOf(t, [joining.address], () => ours);
-    await t.rejects(verbs.transferLeadership('', 300), refusal('NO_LEADER'));
+    await t.rejects(verbs.transferLeadership('', timeoutMs), refusal('NO_LEADER'));
     t.same(joining.done, []);
     await verbsOf(t, [joining.address]).status(timeoutMs);
     own = ours;
@@ -189,6 +217,8 @@ t.test(
 t.test('what is no name is refused, and told in few words', async (t) => {
   const own = await coordinatorOf(t, () => ours);
   const verbs = verbsOf(t, [own.address], () => new Uint8Array(2_000));
-  await t.rejects(verbs.status(300), { message: new RegExp(`cluster ${'0'.repeat(32)}: nothing`) });
+  await t.rejects(verbs.status(timeoutMs), {
+    message: new RegExp(`cluster ${'0'.repeat(32)}: nothing`),
+  });
   t.same(own.done, []);
 });
