@@ -44,7 +44,8 @@ class FakeServer {
   mood: 'answers' | 'refuses' | 'silent' = 'answers';
   /** The kinds of calls that have arrived, and 'token' if one had a token. */
   readonly seen = new Set<string>();
-  operations = 0;
+  /** The key of each read that has arrived. */
+  readonly keys: string[] = [];
   #server = new Server();
 
   constructor(name: string, cluster: number) {
@@ -67,7 +68,9 @@ class FakeServer {
         session: (stream: ServerDuplexStream<SessionRequest, SessionResponse>) => {
           stream.on('data', (request: SessionRequest) => {
             this.seen.add('session');
-            this.operations += request.operations.length;
+            for (const { operation } of request.operations) {
+              if (operation?.$case === 'get') this.keys.push(`${Buffer.from(operation.value.key)}`);
+            }
             if (this.mood !== 'silent') stream.write(this.#answer(request));
           });
           stream.on('end', () => stream.end());
@@ -210,12 +213,14 @@ for (const mood of ['refuses', 'silent'] as const) {
     const { other, client, clock } = await scene(t);
     await readUntilAt(client, clock, ['other']);
     other.mood = mood;
-    const reads = Array.from({ length: 500 }, () => client.get('key'));
+    other.keys.length = 0;
+    // These reads have their own key, since some may reach the server after the client has given up on it.
+    const reads = Array.from({ length: 500 }, () => client.get('burst'));
     const nodes = (await Promise.all(reads)).map((read) => read?.served?.node);
     t.same([...new Set(nodes)], ['given']);
-    other.operations = 0;
     await readers(client);
-    t.ok(other.operations <= 1 + 200 / readsPerTrial, 'from then on it gets only trials');
+    const later = other.keys.filter((key) => key !== 'burst');
+    t.ok(later.length <= 1 + 200 / readsPerTrial, 'from then on it gets only trials');
   });
 }
 
