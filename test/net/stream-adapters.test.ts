@@ -71,17 +71,22 @@ class Noting implements ChannelHandler<RaftMessage> {
   readonly #count: number;
   #closed: (reason: string) => void = () => undefined;
   #came: () => void = () => undefined;
-  /** Resolves when `count` messages have come. */
-  readonly came: Promise<void>;
+  readonly #counted: Promise<void>;
 
   constructor(count = 1) {
     this.#count = count;
     this.over = new Promise((resolve) => {
       this.#closed = resolve;
     });
-    this.came = new Promise((resolve) => {
+    this.#counted = new Promise((resolve) => {
       this.#came = resolve;
     });
+  }
+
+  /** Resolves when `count` messages have come. Rejects if the channel closes before that. */
+  get came(): Promise<void> {
+    const closed = this.over.then((reason) => Promise.reject(new Error(`closed: ${reason}`)));
+    return Promise.race([this.#counted, closed]);
   }
 
   message({ from }: RaftMessage): void {
@@ -104,13 +109,13 @@ eachAdapter('messages of all sizes arrive in order, both ways', async (t, dial) 
     message: (message) => void channel.send(message),
     closed: () => undefined,
   }));
-  const noting = new Noting(sizes.length * 5);
-  const channel = dial(connections(t), RaftService.messages).dial(relay.address, noting);
   const sent = numbers(sizes.length * 5);
-  for (const [index, from] of sent.entries()) {
-    t.ok(channel.send(saying(from, sizes[index % sizes.length])));
-  }
+  const messages = sent.map((from, index) => saying(from, sizes[index % sizes.length]));
+  const noting = new Noting(sent.length);
+  const channel = dial(connections(t), RaftService.messages).dial(relay.address, noting);
+  const refused = messages.filter((message) => !channel.send(message));
   await noting.came;
+  t.equal(refused.length, 0);
   t.same(noting.heard, sent);
   await channel.drained();
   t.equal(channel.queued, 0);
