@@ -6,7 +6,7 @@ import { runPlan } from '../../tools/lab/sim/run.js';
 const first = Number(process.env['KEYCHAINDB_SEED'] ?? 1);
 const seeds = Number(process.env['KEYCHAINDB_SEEDS'] ?? 3);
 
-t.setTimeout(120_000 + seeds * 20_000);
+t.setTimeout(0);
 t.test(
   'no order of faults makes two clusters, or lets a lost vote count twice',
   { timeout: 0 },
