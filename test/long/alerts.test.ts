@@ -6,6 +6,7 @@ import { setTimeout } from 'node:timers/promises';
 import t, { type Test } from 'tap';
 import { parse } from 'yaml';
 import type { KeychainClient } from '../../src/client/client.js';
+import { blobOptionsDefault } from '../../src/log/blob-engine.js';
 import { Lab, servingIds } from '../../tools/lab/processes/cluster.js';
 import { Program } from '../../tools/lab/programs/program.js';
 import { Prometheus } from '../../tools/lab/programs/prometheus.js';
@@ -72,7 +73,12 @@ const faults: Readonly<Record<string, Fault>> = {
         );
         delaySyncs(t, lab, id, '300s', tables);
       }
-      for (const key of 'abc') repeat(t, () => client.put(key, randomBytes(1_000_000)));
+      // Larger values go to blob files, and would not fill RocksDB's write buffers.
+      const value = randomBytes(blobOptionsDefault.valueBytesMin / 2);
+      for (const prefix of 'abcdef') {
+        const success = Array.from({ length: 128 }, (_, i) => ({ put: `${prefix}/${i}`, value }));
+        repeat(t, () => client.txn({ success }));
+      }
     },
   },
   'one copy has another value, and no log tells which is right': {
