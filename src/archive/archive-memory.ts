@@ -1,9 +1,10 @@
 import { equalBytes, noBytes } from '../base/bytes.js';
+import { leaveDamage } from '../base/errors.js';
 import { wallOf } from '../chain/ledger/log-time.js';
 import type { NodeState } from '../chain/protocol/state.js';
 import { ArchiveUse, type TimelineOrigin } from '../gen/keychaindb/v1/archive.js';
 import { put, type WriteOp } from '../log/engine.js';
-import { type EventLog, leaveDamage } from '../log/event-log.js';
+import type { EventLog } from '../log/event-log.js';
 import { metaKey } from '../log/keys.js';
 
 const archiveUseKey = metaKey('archive');

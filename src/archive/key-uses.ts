@@ -1,4 +1,4 @@
-import { leaveDamage } from '../log/event-log.js';
+import { leaveDamage } from '../base/errors.js';
 import { endMarkerOf, type Point, type Snapshot } from './layout.js';
 import { plain } from './object-format.js';
 import type { Timeline } from './timeline.js';

@@ -1,7 +1,7 @@
 import { noBytes } from '../base/bytes.js';
+import { leaveDamage } from '../base/errors.js';
 import { encoded } from '../base/message-writer.js';
 import { TimelineMarker } from '../gen/keychaindb/v1/archive.js';
-import { leaveDamage } from '../log/event-log.js';
 import { type Archive, markerMissing } from './archive.js';
 import type { ArchiveMemory } from './archive-memory.js';
 import { markerOf, newestName, rootFolder } from './layout.js';

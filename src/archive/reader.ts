@@ -1,12 +1,11 @@
 import { followedBy } from '../backup/continuation.js';
 import type { RestoredPart } from '../backup/restored-node.js';
 import { toMapKey } from '../base/bytes.js';
-import { KeychainError } from '../base/errors.js';
+import { isDamage, KeychainError } from '../base/errors.js';
 import { isClockStep, refuseDoubtfulTime, type StampedState } from '../chain/ledger/log-time.js';
 import { isIn, namesOf } from '../data/key-range.js';
 import type { RangeEntry } from '../gen/keychaindb/v1/kv.js';
 import type { Envelope } from '../gen/keychaindb/v1/log.js';
-import { isDamage } from '../log/event-log.js';
 import type { Archive } from './archive.js';
 import { type Point, pointOf, pointText } from './layout.js';
 import { isAfter, type Located, listTimelines, locate, type Target } from './locate.js';

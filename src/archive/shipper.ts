@@ -1,10 +1,10 @@
-import { KeychainError } from '../base/errors.js';
+import { isDamage, KeychainError } from '../base/errors.js';
 import { encoded } from '../base/message-writer.js';
 import { holds, idAt } from '../chain/ledger/epoch-ranges.js';
 import { ArchiveSegment } from '../gen/keychaindb/v1/backup.js';
 import type { ShippingStatus } from '../gen/keychaindb/v1/coordinator.js';
 import type { Envelope } from '../gen/keychaindb/v1/log.js';
-import { BlocksDropped, isDamage } from '../log/event-log.js';
+import { BlocksDropped } from '../log/event-log.js';
 import { type Archive, markerMissing } from './archive.js';
 import { Backlog } from './backlog.js';
 import {

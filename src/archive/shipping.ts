@@ -1,9 +1,10 @@
 import type { Clock } from '../base/clock.js';
+import { leaveDamage } from '../base/errors.js';
 import type { Random } from '../base/random.js';
 import { hasReadLease } from '../chain/protocol/read-lease.js';
 import type { NodeHandle } from '../chain/runtime.js';
 import type { EntryId } from '../gen/keychaindb/v1/log.js';
-import { type EventLog, leaveDamage } from '../log/event-log.js';
+import type { EventLog } from '../log/event-log.js';
 import type { Archive } from './archive.js';
 import type { ArchiveMemory } from './archive-memory.js';
 import { type Link, linkOf } from './layout.js';

@@ -1,9 +1,9 @@
+import { leaveDamage } from '../base/errors.js';
 import {
   type ArchivePeriod,
   TimelineMarker,
   type TimelineSummary,
 } from '../gen/keychaindb/v1/archive.js';
-import { leaveDamage } from '../log/event-log.js';
 import type { Archive } from './archive.js';
 import {
   inOrder,

@@ -165,3 +165,12 @@ export function isUnanswered(thrown: unknown): boolean {
   const { status } = KeychainError.from(thrown);
   return status === 'UNAVAILABLE' || status === 'DEADLINE_EXCEEDED';
 }
+
+export function isDamage(error: unknown): boolean {
+  return KeychainError.from(error).reason === 'CORRUPT';
+}
+
+/** Ignores damage, which another reader reports. Any other error is thrown again: the next try may succeed. */
+export function leaveDamage(error: unknown): undefined {
+  if (!isDamage(error)) throw error;
+}

@@ -1,4 +1,5 @@
 import { toMapKey } from '../base/bytes.js';
+import { leaveDamage } from '../base/errors.js';
 import type { RunningReads } from '../base/running-reads.js';
 import { type Append, type BlobCatalogue, type BlobFile, rangeOfFiles } from './blob-catalogue.js';
 import { type BlobReference, referenceBytes, referenceIn, withValues } from './blob-reference.js';
@@ -11,7 +12,6 @@ import {
   type StoredRecord,
   type WriteOp,
 } from './engine.js';
-import { leaveDamage } from './event-log.js';
 import { unseal } from './record.js';
 
 /*

@@ -1,10 +1,9 @@
 import { mkdir } from 'node:fs/promises';
 import { toHex } from '../base/bytes.js';
-import { KeychainError } from '../base/errors.js';
+import { KeychainError, leaveDamage } from '../base/errors.js';
 import type { Random } from '../base/random.js';
 import { spaceOf, storeBytes } from './disk-space.js';
 import { everything, type Put, type StorageEngine } from './engine.js';
-import { leaveDamage } from './event-log.js';
 import { endOfPrefix, metaKey, metaPrefix } from './keys.js';
 import { getChecked, missingRecord, putSealed } from './record.js';
 import type { QuarantinedCopy, QuarantineRecord } from './set-aside.js';

@@ -2,7 +2,7 @@ import { Subject } from 'rxjs';
 import { assert } from '../base/assert.js';
 import { noBytes } from '../base/bytes.js';
 import { afterTurn } from '../base/clock.js';
-import { KeychainError } from '../base/errors.js';
+import { isDamage, KeychainError } from '../base/errors.js';
 import { EntryId } from '../gen/keychaindb/v1/log.js';
 import { type LogBlock, sameEntry } from './block.js';
 import {
@@ -66,15 +66,6 @@ export interface LogCursor {
   /** The next block, if it begins before `through`. A promise: the disk is being read; ask again then. Throws and rejects as `read`. */
   next(through: number): LogBlock | Promise<void> | undefined;
   close(): void;
-}
-
-export function isDamage(error: unknown): boolean {
-  return KeychainError.from(error).reason === 'CORRUPT';
-}
-
-/** Ignores damage, which another reader reports. Any other error is thrown again: the next try may succeed. */
-export function leaveDamage(error: unknown): undefined {
-  if (!isDamage(error)) throw error;
 }
 
 /** A reader wants blocks that the log doesn't keep any more. This is no damage. */

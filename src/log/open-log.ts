@@ -1,8 +1,8 @@
-import { KeychainError } from '../base/errors.js';
+import { KeychainError, leaveDamage } from '../base/errors.js';
 import { EntryId } from '../gen/keychaindb/v1/log.js';
 import { type LogBlock, origin, sameEntry } from './block.js';
 import type { StorageEngine } from './engine.js';
-import { cleanCloseKey, EventLog, leaveDamage, logStartKey, markersMax } from './event-log.js';
+import { cleanCloseKey, EventLog, logStartKey, markersMax } from './event-log.js';
 import { decodeHighWater, type SyncedThrough } from './high-water.js';
 import {
   blockKey,

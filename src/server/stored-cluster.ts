@@ -1,11 +1,10 @@
 import { noBytes, toHex } from '../base/bytes.js';
-import { KeychainError } from '../base/errors.js';
+import { KeychainError, leaveDamage } from '../base/errors.js';
 import { everyoneIn } from '../chain/protocol/views.js';
 import { rememberSeen } from '../chain/store/node-store.js';
 import type { View } from '../gen/keychaindb/v1/coordinator.js';
 import { KVService } from '../gen/keychaindb/v1/kv.js';
 import type { DataFolder } from '../log/data-folder.js';
-import { leaveDamage } from '../log/event-log.js';
 import { getChecked } from '../log/record.js';
 import { type StrictFlags, strictFlagsOf } from '../rpc/client-auth.js';
 import type { OwnCluster } from '../rpc/own-cluster.js';

@@ -13,7 +13,7 @@ import type { Timeline } from '../../src/archive/timeline.js';
 import { type Leased, leaseRecords } from '../../src/backup/restored-node.js';
 import { assert } from '../../src/base/assert.js';
 import { noBytes, toMapKey } from '../../src/base/bytes.js';
-import { KeychainError } from '../../src/base/errors.js';
+import { isDamage, KeychainError } from '../../src/base/errors.js';
 import type { Replay } from '../../src/chain/store/replay.js';
 import { objectRecordOf } from '../../src/chain/store/version-record.js';
 import { AuthState } from '../../src/gen/keychaindb/v1/auth.js';
@@ -22,7 +22,7 @@ import {
   SnapshotBase,
   type SnapshotRecord,
 } from '../../src/gen/keychaindb/v1/log.js';
-import { isDamage, type LogBlock } from '../../src/log/event-log.js';
+import type { LogBlock } from '../../src/log/event-log.js';
 import { usersKey } from '../../src/log/keys.js';
 import type { FilterFlags } from './filter.js';
 import type { LogDamage, LogSource } from './folder.js';

@@ -1,6 +1,6 @@
 import type { Tickets } from '../../auth/tickets.js';
 import type { Clock } from '../../base/clock.js';
-import { KeychainError } from '../../base/errors.js';
+import { isDamage, KeychainError } from '../../base/errors.js';
 import { RareNotice } from '../../base/rare-notice.js';
 import { youngMap } from '../../base/young-copy.js';
 import { operationNamed, valueBytesOf, verbOf } from '../../data/lookup.js';
@@ -11,7 +11,7 @@ import type {
   OperationResult,
   Served,
 } from '../../gen/keychaindb/v1/kv.js';
-import { type EventLog, isDamage } from '../../log/event-log.js';
+import type { EventLog } from '../../log/event-log.js';
 import { toOperationError } from '../../wire/operation-error.js';
 import type { ChainInput } from '../protocol/inputs.js';
 import type { Token } from '../protocol/messages.js';

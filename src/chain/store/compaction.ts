@@ -1,9 +1,10 @@
 import { type Clock, nextTurn } from '../../base/clock.js';
+import { isDamage } from '../../base/errors.js';
 import { memoryBounds } from '../../base/memory-bounds.js';
 import { Pace } from '../../base/pace.js';
 import { deletedRangesOf, leap } from '../../data/records.js';
 import type { EntryId, Envelope } from '../../gen/keychaindb/v1/log.js';
-import { type EventLog, isDamage, type LogBlock } from '../../log/event-log.js';
+import type { EventLog, LogBlock } from '../../log/event-log.js';
 import { blockPrefix, blocksBetween, rangeOfPrefix, versionPrefix } from '../../log/keys.js';
 import { decodeEntry, emptyRevision, revisionOf } from '../ledger/fold.js';
 import type { Ledger } from '../ledger/ledger.js';

@@ -1,6 +1,6 @@
 import { fromState } from '../../auth/users.js';
 import { noBytes, toMapKey } from '../../base/bytes.js';
-import { KeychainError } from '../../base/errors.js';
+import { KeychainError, leaveDamage } from '../../base/errors.js';
 import { encoded } from '../../base/message-writer.js';
 import { AuthState } from '../../gen/keychaindb/v1/auth.js';
 import { View } from '../../gen/keychaindb/v1/coordinator.js';
@@ -18,7 +18,7 @@ import {
 } from '../../gen/keychaindb/v1/log.js';
 import { StoredFindings } from '../../gen/keychaindb/v1/store.js';
 import { put, type WriteOp } from '../../log/engine.js';
-import { type EventLog, leaveDamage } from '../../log/event-log.js';
+import type { EventLog } from '../../log/event-log.js';
 import {
   leasePrefix,
   metaKey,

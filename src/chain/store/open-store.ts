@@ -1,5 +1,6 @@
+import { leaveDamage } from '../../base/errors.js';
 import type { DataFolder } from '../../log/data-folder.js';
-import { type EventLog, leaveDamage } from '../../log/event-log.js';
+import type { EventLog } from '../../log/event-log.js';
 import { type Damage, damageOf, openLog } from '../../log/open-log.js';
 import { missingRecord, putSealed, unseal } from '../../log/record.js';
 import { mayKeepPart } from '../protocol/space.js';

@@ -1,6 +1,6 @@
 import { equalBytes, fromMapKey, noBytes, toMapKey } from '../../base/bytes.js';
 import type { Clock } from '../../base/clock.js';
-import { KeychainError } from '../../base/errors.js';
+import { isDamage, KeychainError, leaveDamage } from '../../base/errors.js';
 import { Pace } from '../../base/pace.js';
 import { type NameRange, rangeOfName } from '../../data/key-range.js';
 import { type EntryId, StoredWatermark } from '../../gen/keychaindb/v1/log.js';
@@ -8,9 +8,7 @@ import { everything, type ScanRange } from '../../log/engine.js';
 import {
   BlocksDropped,
   type EventLog,
-  isDamage,
   type LogBlock,
-  leaveDamage,
   refuseDropped,
   sameEntry,
 } from '../../log/event-log.js';

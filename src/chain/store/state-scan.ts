@@ -1,10 +1,10 @@
 import { noUsers } from '../../auth/users.js';
 import { fromMapKey, toMapKey } from '../../base/bytes.js';
 import type { Clock } from '../../base/clock.js';
-import { KeychainError } from '../../base/errors.js';
+import { isDamage, KeychainError } from '../../base/errors.js';
 import type { OfKind, Subscribers } from '../../flow/subscribers.js';
 import type { EntryId } from '../../gen/keychaindb/v1/log.js';
-import { type EventLog, isDamage, type LogBlock, sameEntry } from '../../log/event-log.js';
+import { type EventLog, type LogBlock, sameEntry } from '../../log/event-log.js';
 import {
   afterKey,
   endOfPrefix,

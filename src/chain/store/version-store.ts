@@ -1,12 +1,12 @@
 import { copyOf, fromMapKey, lengthOf, toMapKey } from '../../base/bytes.js';
-import { KeychainError } from '../../base/errors.js';
+import { KeychainError, leaveDamage } from '../../base/errors.js';
 import { RunningReads } from '../../base/running-reads.js';
 import type { NameRange } from '../../data/key-range.js';
 import type { KeyValue } from '../../data/key-value.js';
 import type { Version } from '../../gen/keychaindb/v1/log.js';
 import type { SavedIndex } from '../../gen/keychaindb/v1/store.js';
 import { type BlobAddress, del, put, type WriteOp } from '../../log/engine.js';
-import { type EventLog, leaveDamage } from '../../log/event-log.js';
+import type { EventLog } from '../../log/event-log.js';
 import {
   indexChunksOf,
   indexPrefix,

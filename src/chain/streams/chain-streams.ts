@@ -1,5 +1,5 @@
 import { afterTurn, type Clock } from '../../base/clock.js';
-import { KeychainError } from '../../base/errors.js';
+import { isDamage, KeychainError } from '../../base/errors.js';
 import { Pace } from '../../base/pace.js';
 import { RareNotice } from '../../base/rare-notice.js';
 import type { OfKind, Subscribers } from '../../flow/subscribers.js';
@@ -9,7 +9,6 @@ import { decodeBlock } from '../../log/block.js';
 import {
   BlocksDropped,
   type EventLog,
-  isDamage,
   type LogBlock,
   origin,
   sameEntry,

@@ -25,14 +25,13 @@ import {
 } from '../../backup/snapshot-file.js';
 import { toHex } from '../../base/bytes.js';
 import { systemClock } from '../../base/clock.js';
-import { KeychainError } from '../../base/errors.js';
+import { isDamage, KeychainError } from '../../base/errors.js';
 import { exitCodes } from '../../base/exit-codes.js';
 import { Progress } from '../../base/progress.js';
 import { systemRandom } from '../../base/random.js';
 import { commandLine, option, quoted } from '../../base/shell-command.js';
 import { say } from '../../base/terminal-text.js';
 import type { SnapshotBegin, SnapshotEnd } from '../../gen/keychaindb/v1/backup.js';
-import { isDamage } from '../../log/event-log.js';
 import type { FlagsOf } from '../flags/command.js';
 import { command, type Exit, group } from '../flags/command.js';
 import { hostPort, part, processId, wholeNumber } from '../flags/parsers.js';

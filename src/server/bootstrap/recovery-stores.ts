@@ -1,5 +1,6 @@
 import { assert } from '../../base/assert.js';
 import { equalBytes, noBytes, toHex } from '../../base/bytes.js';
+import { leaveDamage } from '../../base/errors.js';
 import { wallOf } from '../../chain/ledger/log-time.js';
 import { everyoneIn } from '../../chain/protocol/views.js';
 import { incompleteKey } from '../../chain/store/base.js';
@@ -9,7 +10,6 @@ import { View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { RaftGroup } from '../../gen/keychaindb/v1/log.js';
 import { Succession, SurvivingCopy, Survivor } from '../../gen/keychaindb/v1/recovery.js';
 import type { DataFolder } from '../../log/data-folder.js';
-import { leaveDamage } from '../../log/event-log.js';
 import { openLog } from '../../log/open-log.js';
 import { putSealed } from '../../log/record.js';
 import type { Host } from '../host.js';

@@ -1,8 +1,8 @@
 import { type Cancel, every } from '../../base/clock.js';
-import { KeychainError } from '../../base/errors.js';
+import { isDamage, KeychainError } from '../../base/errors.js';
 import type { DataFolder } from '../../log/data-folder.js';
 import { everything } from '../../log/engine.js';
-import { type EventLog, isDamage } from '../../log/event-log.js';
+import type { EventLog } from '../../log/event-log.js';
 import { damageOf, openLog } from '../../log/open-log.js';
 import { readDurable } from '../../raft/durable-record.js';
 import { isVoter } from '../../raft/group.js';

@@ -1,4 +1,5 @@
 import { toHex } from '../../../src/base/bytes.js';
+import { isDamage, leaveDamage } from '../../../src/base/errors.js';
 import type { Timing } from '../../../src/base/timing.js';
 import type { ChainEvent } from '../../../src/chain/protocol/events.js';
 import { servesIn } from '../../../src/chain/protocol/views.js';
@@ -7,8 +8,7 @@ import { readWatermark } from '../../../src/chain/store/node-store.js';
 import type { CoordinatorHandle } from '../../../src/coordinator/runtime.js';
 import type { View } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import type { EntryId } from '../../../src/gen/keychaindb/v1/log.js';
-import type { EventLog } from '../../../src/log/event-log.js';
-import { isDamage, type LogBlock, leaveDamage } from '../../../src/log/event-log.js';
+import type { EventLog, LogBlock } from '../../../src/log/event-log.js';
 import { isVoter } from '../../../src/raft/group.js';
 import type { RaftHandle } from '../../../src/raft/runtime.js';
 import type { RoleObserver } from '../../../src/server/host.js';
