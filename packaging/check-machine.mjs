@@ -3,7 +3,7 @@
  * that is started. A checkout that is not built yet is not checked. Without this check: npm install --ignore-scripts
  */
 try {
-  const { bindingOfNewStores } = await import('../dist/src/log/rocks-binding.js');
+  const { bindingOfNewStores } = await import('../dist/src/log/engine/rocks-binding.js');
   bindingOfNewStores();
 } catch (error) {
   if (error.code !== 'ERR_MODULE_NOT_FOUND') {

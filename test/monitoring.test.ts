@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
-import { writeVerbs } from '../src/data/lookup.js';
+import { writeVerbs } from '../src/model/operations/lookup.js';
 import { metricNames } from './support/metric-names.js';
 import { needs, programPath } from './support/programs.js';
 

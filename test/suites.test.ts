@@ -29,7 +29,7 @@ t.test('every test file is in npm test, in test/ci, or in one group of test/long
 
 t.test('a change puts its groups first, on any day', async (t) => {
   for (let day = 0; day < 30; day += 1) {
-    const order = groupsInOrder(['src/archive/reader.ts', 'test/long/nginx.test.ts'], day);
+    const order = groupsInOrder(['src/copy/archive/reader.ts', 'test/long/nginx.test.ts'], day);
     t.same(order.slice(0, 2).sort(), ['archive', 'network']);
     t.same(order.toSorted(), Object.keys(groups).sort());
   }
@@ -46,7 +46,7 @@ t.test('each group comes first on some day', async (t) => {
 t.test('every folder of src has a group', async (t) => {
   const paths = Object.values(groups).flatMap(({ paths }) => paths);
   const hasGroup = (folder: string): boolean =>
-    paths.some((path) => `src/${folder}/`.startsWith(path));
+    paths.some((path) => `${path}/`.startsWith(`src/${folder}/`));
   t.same(
     readdirSync(`${root}src`).filter((folder) => !hasGroup(folder)),
     [],

@@ -47,66 +47,92 @@ t.test('no imports go round in a circle, neither of files nor of folders', async
   ]);
 });
 
-/** The folders of `src` that each one may import, besides `base` and `gen`. A name with a slash permits only that subfolder. */
+const [auth, operations, locks] = ['model/auth', 'model/operations', 'model/locks'];
+const [streams, retry] = ['rpc/streams', 'rpc/retry'];
+const log = ['log', 'log/engine', 'log/directory'];
+const rpc = ['model', streams, 'rpc'];
+
+/**
+ * The modules of `src` that each one may import, besides `base` and `gen`. A file belongs to the deepest folder that has a row, so
+ * `log` does not permit `log/loop`. A subfolder without a row, such as `net/http`, permits only itself.
+ */
 const mayImport: Readonly<Record<string, readonly string[]>> = {
   base: [],
   gen: [],
-  flow: [],
-  auth: [],
-  log: [],
-  wire: [],
-  data: ['auth'],
-  locks: ['data'],
-  rpc: ['data', 'wire'],
-  raft: ['flow', 'wire', 'log'],
-  retry: ['wire', 'rpc'],
-  telemetry: ['data', 'wire', 'rpc', 'log'],
-  coordinator: ['flow', 'wire', 'rpc', 'log', 'raft', 'telemetry'],
-  chain: ['flow', 'auth', 'data', 'wire', 'rpc', 'log', 'telemetry'],
-  login: ['auth', 'data', 'wire', 'rpc', 'retry', 'telemetry'],
-  proxy: ['flow', 'data', 'wire', 'rpc', 'retry', 'telemetry', 'login'],
-  net: ['data', 'wire', 'rpc'],
-  api: ['auth', 'data', 'wire', 'rpc', 'retry', 'telemetry', 'login', 'proxy', 'net/http'],
-  etcd: ['data', 'wire', 'rpc', 'retry', 'telemetry', 'locks', 'net/http'],
-  testing: ['data', 'client', 'net/socket'],
-  undo: ['client'],
-  console: ['api', 'telemetry', 'undo', 'net/http'],
-  client: ['auth', 'data', 'wire', 'rpc', 'retry', 'locks', 'net'],
-  import: ['auth', 'data', 'etcd', 'client'],
-  move: ['auth', 'data', 'etcd', 'client', 'import'],
-  backup: ['auth', 'data', 'log', 'raft', 'coordinator', 'chain', 'client', 'import'],
-  archive: ['auth', 'data', 'rpc', 'log', 'telemetry', 'chain', 'backup'],
+  model: [],
+  [auth]: [],
+  [operations]: [auth],
+  [locks]: [operations],
+  'log/loop': [],
+  'log/engine': [],
+  'log/directory': ['log/engine'],
+  log: ['log/engine'],
+  [streams]: [],
+  rpc: [operations, ...rpc],
+  [retry]: rpc,
+  raft: ['log/loop', streams, ...log],
+  telemetry: [operations, ...rpc, ...log],
+  net: [operations, ...rpc],
+  coordinator: ['log/loop', ...rpc, ...log, 'raft', 'telemetry'],
+  chain: ['log/loop', auth, operations, ...rpc, ...log, 'telemetry'],
+  'proxy/login': [auth, operations, ...rpc, retry, 'telemetry'],
+  proxy: ['log/loop', operations, ...rpc, retry, 'telemetry', 'proxy/login'],
+  client: [auth, operations, ...rpc, retry, locks, 'net'],
+  'client/testing': [operations, 'client', 'net/socket'],
+  api: [auth, operations, ...rpc, retry, 'telemetry', 'proxy/login', 'proxy', 'net/http'],
+  'api/etcd': [operations, ...rpc, retry, 'telemetry', locks, 'net/http'],
+  'copy/undo': ['client'],
+  'copy/import': [auth, operations, 'api/etcd', 'client'],
+  'copy/move': [auth, operations, 'api/etcd', 'client', 'copy/import'],
+  'copy/backup': [
+    auth,
+    operations,
+    ...log,
+    'raft',
+    'coordinator',
+    'chain',
+    'client',
+    'copy/import',
+  ],
+  'copy/archive': [auth, operations, 'rpc', ...log, 'telemetry', 'chain', 'copy/backup'],
+  console: ['api', 'telemetry', 'copy/undo', 'net/http'],
   server: [
-    'auth',
-    'data',
-    'wire',
-    'rpc',
-    'retry',
-    'log',
+    auth,
+    operations,
+    ...rpc,
+    retry,
+    ...log,
     'raft',
     'telemetry',
     'coordinator',
     'chain',
-    'login',
+    'proxy/login',
     'proxy',
     'api',
-    'etcd',
+    'api/etcd',
     'console',
-    'backup',
-    'archive',
+    'copy/backup',
+    'copy/archive',
     'client',
     'net/http',
   ],
 };
 
-t.test('a folder imports only the folders in its row', async (t) => {
+function moduleOf(file: string): string {
+  const owners = Object.keys(mayImport).filter((folder) => file.startsWith(`src/${folder}/`));
+  return owners.toSorted().at(-1) ?? file;
+}
+
+t.test('a module imports only the modules in its row', async (t) => {
   const outside = [...importsOfFiles(root, ['src'])].flatMap(([file, imported]) => {
-    const [, own = ''] = file.split('/');
     // The command line composes everything.
-    if (own === 'cmd') return [];
+    if (file.startsWith('src/cmd/')) return [];
+    const own = moduleOf(file);
     const permitted = [own, 'base', 'gen', ...(mayImport[own] ?? [])];
+    const covers = (folder: string, other: string): boolean =>
+      folder in mayImport ? moduleOf(other) === folder : other.startsWith(`src/${folder}/`);
     return [...imported]
-      .filter((other) => !permitted.some((folder) => other.startsWith(`src/${folder}/`)))
+      .filter((other) => !permitted.some((folder) => covers(folder, other)))
       .map((other) => `${file} imports ${other}`);
   });
   t.same(outside, []);
@@ -115,7 +141,7 @@ t.test('a folder imports only the folders in its row', async (t) => {
 t.test('only the keeper empties a store', async (t) => {
   const emptying = sources.filter(({ text }) => /\.wipe\(|engine\.clear\(/.test(text));
   t.same(emptying.map(({ file }) => file).sort(), [
-    'log/data-folder.ts',
+    'log/directory/data-folder.ts',
     'server/stores/keeper.ts',
   ]);
 });
@@ -157,7 +183,7 @@ t.test('published files import no file of the lab', async (t) => {
 t.test('time and chance come through the ports alone', async (t) => {
   // Code that talks to the world by itself: the ports, the edges of gRPC and HTTP, the binary, and the pages in a browser.
   const edges =
-    /^(base\/(clock|random)|net\/|cmd\/|log\/(rocks-engine|data-folder)|console\/page\/)/;
+    /^(base\/(clock|random)|net\/|cmd\/|log\/(engine\/rocks-engine|directory\/data-folder)|console\/page\/)/;
   for (const { file, text } of sources) {
     if (edges.test(file)) continue;
     t.notMatch(

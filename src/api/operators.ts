@@ -1,10 +1,10 @@
-import { whyNoOperator } from '../auth/claim.js';
 import { noBytes } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
-import { askedOf, responseTo } from '../data/lookup.js';
 import type { GetAuthResponse } from '../gen/keychaindb/v1/kv.js';
 import { TelemetryService } from '../gen/keychaindb/v1/telemetry.js';
-import { claimedUser } from '../login/audit.js';
+import { whyNoOperator } from '../model/auth/claim.js';
+import { askedOf, responseTo } from '../model/operations/lookup.js';
+import { claimedUser } from '../proxy/login/audit.js';
 import type { ProxyHandle } from '../proxy/runtime.js';
 import { notOperator } from '../rpc/access.js';
 import { certifiedUser } from '../rpc/certified-user.js';
@@ -13,7 +13,7 @@ import type { Peer } from '../rpc/identity.js';
 import { failureOf } from '../rpc/operations.js';
 import type { AuditLog } from '../telemetry/audit-log.js';
 
-/** Milliseconds that the nodes may take to identify the caller. Clients wait 1.5 s for the whole call (retry/cluster-verbs.ts). */
+/** Milliseconds that the nodes may take to identify the caller. Clients wait 1.5 s for the whole call (rpc/retry/cluster-verbs.ts). */
 const timeoutMs = 1_000;
 
 const polledPaths: readonly string[] = [

@@ -5,7 +5,7 @@ import {
   ServerReflectionService,
 } from '../gen/grpc/reflection/v1/reflection.js';
 import { type Method, serviceNames, stream } from '../rpc/method.js';
-import type { Channel, ChannelHandler } from '../wire/channel.js';
+import type { Channel, ChannelHandler } from '../rpc/streams/channel.js';
 
 /** Requests of one caller. */
 const waitingMax = 100;

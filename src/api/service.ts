@@ -1,9 +1,6 @@
 import type { Cancel, Clock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { BatchReader } from '../base/message-reader.js';
-import type { OperationLimits } from '../data/limits.js';
-import { showsValues } from '../data/lookup.js';
-import { wholeOf } from '../data/transaction.js';
 import {
   CoordinatorService,
   type View,
@@ -18,17 +15,20 @@ import {
   WatchRequest,
   WatchResponse,
 } from '../gen/keychaindb/v1/kv.js';
+import type { OperationLimits } from '../model/operations/limits.js';
+import { showsValues } from '../model/operations/lookup.js';
+import { wholeOf } from '../model/operations/transaction.js';
 import type { ProxyHandle } from '../proxy/runtime.js';
 import type { ProxyWatches } from '../proxy/watches.js';
-import type { ClusterVerbs } from '../retry/cluster-verbs.js';
 import { type Definition, type Method, stream, unary } from '../rpc/method.js';
 import { OperationStream, proxyPolicy } from '../rpc/operation-stream.js';
 import { type Edge, executeWithin, operationMethods } from '../rpc/operations.js';
 import type { ResponseBudget } from '../rpc/response-budget.js';
-import type { Channel, ChannelHandler } from '../wire/channel.js';
-import { errorResult } from '../wire/operation-error.js';
-import { sharingList } from '../wire/shared-encoding.js';
-import { bytesOfChange } from '../wire/watch-parts.js';
+import type { ClusterVerbs } from '../rpc/retry/cluster-verbs.js';
+import type { Channel, ChannelHandler } from '../rpc/streams/channel.js';
+import { errorResult } from '../rpc/streams/operation-error.js';
+import { sharingList } from '../rpc/streams/shared-encoding.js';
+import { bytesOfChange } from '../rpc/streams/watch-parts.js';
 
 export interface ApiParts {
   readonly proxy: ProxyHandle;

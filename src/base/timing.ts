@@ -18,7 +18,7 @@ export const slowMemberMsDefault = 40;
 
 /**
  * L bounds the write gap after a kill (about W). T is wide, so that a saturated machine of two cores does not lose live
- * members. A killed process is noticed without T (src/wire/probe.ts). docs/design.md explains the numbers.
+ * members. A killed process is noticed without T (src/rpc/streams/probe.ts). docs/design.md explains the numbers.
  */
 export const timingDefault: Timing = {
   heartbeatMs: 100,

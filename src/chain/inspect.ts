@@ -1,8 +1,8 @@
-import { readVerbs, writeVerbs } from '../data/lookup.js';
 import type { InspectResponse } from '../gen/keychaindb/v1/chain.js';
 import type { DescribeResponse } from '../gen/keychaindb/v1/server.js';
-import type { StorageEngine } from '../log/engine.js';
+import type { StorageEngine } from '../log/engine/engine.js';
 import type { EventLog } from '../log/event-log.js';
+import { readVerbs, writeVerbs } from '../model/operations/lookup.js';
 import type { Queue } from '../telemetry/metrics.js';
 import type { RequestMeter } from '../telemetry/request-meter.js';
 import { leasesMax, parkedReadsMax, stagedBytesMax, stagedEntriesMax } from './protocol/limits.js';

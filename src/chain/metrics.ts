@@ -1,5 +1,5 @@
 import { Standing } from '../gen/keychaindb/v1/coordinator.js';
-import type { StorageEngine } from '../log/engine.js';
+import type { StorageEngine } from '../log/engine/engine.js';
 import { type Metrics, type MetricTable, storageMetrics } from '../telemetry/metrics.js';
 import { hasReadLease } from './protocol/read-lease.js';
 import { isReplica } from './protocol/replica-reads.js';

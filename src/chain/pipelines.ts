@@ -5,10 +5,10 @@
 
 import { filter, map, type Observable, tap } from 'rxjs';
 import type { Clock } from '../base/clock.js';
-import type { Events } from '../flow/loop.js';
 import type { Envelope } from '../gen/keychaindb/v1/log.js';
 import type { LogBlock } from '../log/event-log.js';
-import { isSampled } from '../wire/trace-context.js';
+import type { Events } from '../log/loop/loop.js';
+import { isSampled } from '../rpc/streams/trace-context.js';
 import type { ChainEvent } from './protocol/events.js';
 import type { ChainInput } from './protocol/inputs.js';
 import type { NodeState } from './protocol/state.js';

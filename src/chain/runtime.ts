@@ -1,6 +1,4 @@
 import type { Observable, Subscription } from 'rxjs';
-import { Tickets } from '../auth/tickets.js';
-import { tokenTtlMsDefault } from '../auth/token.js';
 import { noBytes } from '../base/bytes.js';
 import type { Clock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
@@ -10,11 +8,6 @@ import { heapFullShare, heldShare, type ProcessUsage } from '../base/process-usa
 import type { Random } from '../base/random.js';
 import { recordLevelKnown } from '../base/record-level.js';
 import type { Timing } from '../base/timing.js';
-import type { OperationLimits } from '../data/limits.js';
-import { whyNotCertified } from '../data/login.js';
-import { validateOperation } from '../data/lookup.js';
-import { Loop } from '../flow/loop.js';
-import type { Subscribers } from '../flow/subscribers.js';
 import type {
   FollowDown,
   FollowUp,
@@ -40,11 +33,18 @@ import type {
   WatchResponse,
 } from '../gen/keychaindb/v1/kv.js';
 import type { DurableBatch, EventLog } from '../log/event-log.js';
+import { Loop } from '../log/loop/loop.js';
+import type { Subscribers } from '../log/loop/subscribers.js';
+import { Tickets } from '../model/auth/tickets.js';
+import { tokenTtlMsDefault } from '../model/auth/token.js';
+import type { OperationLimits } from '../model/operations/limits.js';
+import { whyNotCertified } from '../model/operations/login.js';
+import { validateOperation } from '../model/operations/lookup.js';
 import { nodePolicy, OperationStream } from '../rpc/operation-stream.js';
+import type { Acceptor, Channel, ChannelHandler, Dialer } from '../rpc/streams/channel.js';
+import { Keepalive } from '../rpc/streams/keepalive.js';
+import { pings } from '../rpc/streams/pings.js';
 import type { Queue } from '../telemetry/metrics.js';
-import type { Acceptor, Channel, ChannelHandler, Dialer } from '../wire/channel.js';
-import { Keepalive } from '../wire/keepalive.js';
-import { pings } from '../wire/pings.js';
 import { ClusterClock } from './cluster-clock.js';
 import { inspect, queuesOf } from './inspect.js';
 import { nodePipelines } from './pipelines.js';

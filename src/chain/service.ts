@@ -1,10 +1,10 @@
 import { encodedInPieces } from '../base/message-writer.js';
-import type { OperationLimits } from '../data/limits.js';
 import { ChainService, FollowDown, type FollowUp } from '../gen/keychaindb/v1/chain.js';
 import { KVService } from '../gen/keychaindb/v1/kv.js';
+import type { OperationLimits } from '../model/operations/limits.js';
 import { type Definition, type Method, stream, unary } from '../rpc/method.js';
 import { operationMethods } from '../rpc/operations.js';
-import { unsharedBytesMax } from '../wire/shared-encoding.js';
+import { unsharedBytesMax } from '../rpc/streams/shared-encoding.js';
 import type { NodeHandle } from './runtime.js';
 
 /** Large blocks and snapshot records are sent without a copy. */

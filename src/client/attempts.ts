@@ -2,6 +2,7 @@ import type { Cancel, Clock } from '../base/clock.js';
 import { KeychainError, type Reason } from '../base/errors.js';
 import { onAbort } from '../base/signals.js';
 import type { CallFailure } from '../net/dial/grpc-call.js';
+import { answerWithinMs } from '../rpc/call.js';
 import {
   type AttemptHistory,
   type AttemptOutcome,
@@ -13,8 +14,7 @@ import {
   mayBeApplied,
   type OperationKind,
   reasonAtDeadline,
-} from '../retry/retry.js';
-import { answerWithinMs } from '../rpc/call.js';
+} from '../rpc/retry/retry.js';
 import { cancelled } from './cancellation.js';
 
 /** How one attempt went. */

@@ -1,8 +1,8 @@
 import { endpointOf } from '../base/address.js';
 import { systemClock } from '../base/clock.js';
 import { systemRandom } from '../base/random.js';
-import type { LockClient } from '../locks/lock-client.js';
-import { Locks } from '../locks/locks.js';
+import type { LockClient } from '../model/locks/lock-client.js';
+import { Locks } from '../model/locks/locks.js';
 import { clientConnector } from '../net/tls/secure-connector.js';
 import { checkedMethods } from './checked-methods.js';
 import { clusterVerbs } from './cluster-verbs.js';
@@ -31,7 +31,6 @@ import { Watches } from './watches.js';
 
 export type { Reason } from '../base/errors.js';
 export { KeychainError } from '../base/errors.js';
-export type { Comparison, Key, Transaction, TxnStep } from '../data/transaction.js';
 export type {
   ClusterStatusResponse,
   Member,
@@ -60,7 +59,8 @@ export type {
   TxnResult,
 } from '../gen/keychaindb/v1/kv.js';
 export type { GetLoadResponse, GetTraceResponse, Span } from '../gen/keychaindb/v1/telemetry.js';
-export type * from '../locks/lock-client.js';
+export type * from '../model/locks/lock-client.js';
+export type { Comparison, Key, Transaction, TxnStep } from '../model/operations/transaction.js';
 export type * from './keychain-client.js';
 
 /** Connects when the first operation needs it. */

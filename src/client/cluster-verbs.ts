@@ -4,7 +4,7 @@ import {
   type ClusterVerbs,
   type ClusterVerbsOptions,
   retriedVerbs,
-} from '../retry/cluster-verbs.js';
+} from '../rpc/retry/cluster-verbs.js';
 
 export interface ClientVerbsOptions extends Omit<ClusterVerbsOptions, 'network'> {
   /** Undefined: without TLS. */

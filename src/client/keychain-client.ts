@@ -1,7 +1,6 @@
 import type { Clock } from '../base/clock.js';
 import type { KeychainError } from '../base/errors.js';
 import type { Random } from '../base/random.js';
-import type { Comparison, Key, KeysInOrder, Transaction } from '../data/transaction.js';
 import type {
   ChainStatusResponse as ChainStatusMessage,
   ClusterStatusResponse,
@@ -35,7 +34,8 @@ import type {
   GetTraceResponse,
   SetLogLevelResponse,
 } from '../gen/keychaindb/v1/telemetry.js';
-import type { HeldLease, LockClient } from '../locks/lock-client.js';
+import type { HeldLease, LockClient } from '../model/locks/lock-client.js';
+import type { Comparison, Key, KeysInOrder, Transaction } from '../model/operations/transaction.js';
 
 /** PEM text, or paths of files in PEM. Files are read again for each connection, so certificates can be replaced at any time. */
 export interface ClientTls<Pem = string> {

@@ -1,7 +1,7 @@
-import { isMendedByLogin } from '../auth/token.js';
 import type { Clock } from '../base/clock.js';
 import { isUnanswered, KeychainError } from '../base/errors.js';
 import type { LoginResponse } from '../gen/keychaindb/v1/kv.js';
+import { isMendedByLogin } from '../model/auth/token.js';
 import { pauseUnless, unlessAborted } from './cancellation.js';
 
 /** Milliseconds before a login that got no answer is tried again. */

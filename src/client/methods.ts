@@ -1,12 +1,7 @@
-import { accesses, keyAlone, type Range } from '../auth/need.js';
 import { fromHex, noBytes } from '../base/bytes.js';
 import { badRequest, isUnanswered, KeychainError } from '../base/errors.js';
 import { checkedSize } from '../base/message-check.js';
 import type { Encoder } from '../base/message-writer.js';
-import { checkedRangeOf } from '../data/key-range.js';
-import { leaseIdOf } from '../data/lease.js';
-import { bytesOf, listOf, txnRequestOf, wholeOf } from '../data/transaction.js';
-import { checkBounds, objectOf, rangeFields } from '../data/written-fields.js';
 import type { AuthChange, Permission } from '../gen/keychaindb/v1/auth.js';
 import {
   AddMemberRequest,
@@ -21,8 +16,13 @@ import {
 } from '../gen/keychaindb/v1/coordinator.js';
 import type { HistoryResponse, PutRequest, PutResponse } from '../gen/keychaindb/v1/kv.js';
 import { SetLogLevelRequest, TelemetryService } from '../gen/keychaindb/v1/telemetry.js';
-import type { ClusterVerbs } from '../retry/cluster-verbs.js';
+import { accesses, keyAlone, type Range } from '../model/auth/need.js';
+import { checkedRangeOf } from '../model/operations/key-range.js';
+import { leaseIdOf } from '../model/operations/lease.js';
+import { bytesOf, listOf, txnRequestOf, wholeOf } from '../model/operations/transaction.js';
+import { checkBounds, objectOf, rangeFields } from '../model/operations/written-fields.js';
 import type { Definition } from '../rpc/method.js';
+import type { ClusterVerbs } from '../rpc/retry/cluster-verbs.js';
 import { pauseUnless, unlessAborted } from './cancellation.js';
 import { withCallerStack, withStack } from './checked-methods.js';
 import type {

@@ -2,12 +2,12 @@ import type { Clock } from '../base/clock.js';
 import type { KeychainError, Reason } from '../base/errors.js';
 import { streamOperationsMax } from '../base/limits.js';
 import { copyEvery, youngMap } from '../base/young-copy.js';
-import type { Asked } from '../data/operation.js';
 import type { OperationResult, SessionRequest, SessionResponse } from '../gen/keychaindb/v1/kv.js';
+import type { Asked } from '../model/operations/operation.js';
 import { answerWithinMs } from '../rpc/call.js';
-import { BatchSender } from '../wire/batch-sender.js';
-import type { Channel, ChannelHandler } from '../wire/channel.js';
-import { toOperationError } from '../wire/operation-error.js';
+import { BatchSender } from '../rpc/streams/batch-sender.js';
+import type { Channel, ChannelHandler } from '../rpc/streams/channel.js';
+import { toOperationError } from '../rpc/streams/operation-error.js';
 import { messageLimits, silenceMs } from './limits.js';
 
 /** How an attempt on a stream ended. */
@@ -25,7 +25,7 @@ export type CallEnd =
 /** One attempt of an operation, on its way to an endpoint and back. */
 export class SessionCall {
   readonly asked: Asked;
-  /** Trace context (src/wire/trace-context.ts). */
+  /** Trace context (src/rpc/streams/trace-context.ts). */
   readonly trace: Uint8Array;
   /** Approximate size of the operation in a message. */
   readonly bytes: number;

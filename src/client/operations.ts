@@ -5,14 +5,20 @@ import { KeychainError, overloaded } from '../base/errors.js';
 import { deadlineMsDefault, deadlineMsMax, messageBytesMax } from '../base/limits.js';
 import { checkedSize } from '../base/message-check.js';
 import type { Random } from '../base/random.js';
-import { askedOf, isLongRead, isRead, responseTo, withRequestId } from '../data/lookup.js';
-import type { Asked, RequestOf, ResponseOf, Verb } from '../data/operation.js';
 import type { GetRequest, GetResponse, OperationResult } from '../gen/keychaindb/v1/kv.js';
 import { Operation } from '../gen/keychaindb/v1/kv.js';
+import {
+  askedOf,
+  isLongRead,
+  isRead,
+  responseTo,
+  withRequestId,
+} from '../model/operations/lookup.js';
+import type { Asked, RequestOf, ResponseOf, Verb } from '../model/operations/operation.js';
 import type { SecureConnector } from '../net/tls/secure-connector.js';
-import { WriteIds } from '../retry/request-ids.js';
-import { fromOperationError } from '../wire/operation-error.js';
-import { parseTraceparent } from '../wire/trace-context.js';
+import { WriteIds } from '../rpc/retry/request-ids.js';
+import { fromOperationError } from '../rpc/streams/operation-error.js';
+import { parseTraceparent } from '../rpc/streams/trace-context.js';
 import { type AttemptResult, isFailed, runOperation } from './attempts.js';
 import { Score } from './balancer.js';
 import { unlessAborted } from './cancellation.js';

@@ -1,13 +1,13 @@
 import { badRequest } from '../base/errors.js';
 import { isRemark, nearestName } from '../base/nearest-name.js';
+import type { LockClient } from '../model/locks/lock-client.js';
 import {
   type Fields,
   objectOf,
   rangeFields,
   switchOf,
   unknownField,
-} from '../data/written-fields.js';
-import type { LockClient } from '../locks/lock-client.js';
+} from '../model/operations/written-fields.js';
 import type {
   AuthClient,
   ConnectOptions,

@@ -29,7 +29,7 @@ import {
 } from '../net/dial/grpc-call.js';
 import { credentialsOf } from '../net/tls/grpc-credentials.js';
 import type { SecureConnector } from '../net/tls/secure-connector.js';
-import type { Channel, ChannelHandler } from '../wire/channel.js';
+import type { Channel, ChannelHandler } from '../rpc/streams/channel.js';
 import type { AttemptResult } from './attempts.js';
 import type { Connection } from './endpoint.js';
 import { connectMs, redialMsFirst, redialMsLongest } from './limits.js';

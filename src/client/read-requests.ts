@@ -1,13 +1,13 @@
 import { noBytes } from '../base/bytes.js';
 import { badRequest, KeychainError } from '../base/errors.js';
 import { uint32Max } from '../base/limits.js';
-import { bytesOf, type Key, keysOf, wholeOf } from '../data/transaction.js';
 import type {
   GetRequest,
   HistoryRequest,
   RangeRequest,
   WatchStart,
 } from '../gen/keychaindb/v1/kv.js';
+import { bytesOf, type Key, keysOf, wholeOf } from '../model/operations/transaction.js';
 import type {
   GetOptions,
   HistoryOptions,

@@ -2,8 +2,8 @@ import { equalBytes, toMapKey } from '../base/bytes.js';
 import type { Clock } from '../base/clock.js';
 import { badRequest, KeychainError } from '../base/errors.js';
 import type { Random } from '../base/random.js';
-import { bytesOf, type Key, type TxnStep } from '../data/transaction.js';
 import type { TxnObject } from '../gen/keychaindb/v1/kv.js';
+import { bytesOf, type Key, type TxnStep } from '../model/operations/transaction.js';
 import { pauseUnless, unlessAborted } from './cancellation.js';
 import type { KeychainClient, OperationOptions, UpdateOptions } from './keychain-client.js';
 

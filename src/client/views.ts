@@ -2,7 +2,7 @@ import { isUtf8 } from 'node:buffer';
 import { asBuffer, toHex } from '../base/bytes.js';
 import { badRequest, KeychainError } from '../base/errors.js';
 import { parseExactly } from '../base/json-text.js';
-import { bytesOf } from '../data/transaction.js';
+import { bytesOf } from '../model/operations/transaction.js';
 import { checkedMethods } from './checked-methods.js';
 import type { KeychainClient, Schema, SchemaIssue, TypedView } from './keychain-client.js';
 import { FollowingMap, type LiveParts } from './live-map.js';

@@ -1,11 +1,12 @@
 import { combineLatest } from 'rxjs';
-import { checkRestore } from '../backup/restore-mark.js';
 import { addressOf, dialedHere, isWildcard } from '../base/address.js';
 import { KeychainError } from '../base/errors.js';
 import { exitCodes } from '../base/exit-codes.js';
 import { comparePaceDefault } from '../chain/protocol/comparison.js';
 import { indexBytesOfVersion, offHeapBytesOfKey } from '../chain/store/limits.js';
-import type { OperationLimits } from '../data/limits.js';
+import { checkRestore } from '../copy/backup/restore-mark.js';
+import type { OperationLimits } from '../model/operations/limits.js';
+import type { ProtocolVersion } from '../rpc/streams/protocol-version.js';
 import { roleDirectories } from '../server/bootstrap/inspect.js';
 import type {
   CoordinatorConfig,
@@ -16,7 +17,6 @@ import type {
 } from '../server/config.js';
 import type { ClientWorkers, ProcessHost, WorkersPlan } from '../server/host.js';
 import { type RunningServer, startServer } from '../server/roles/server.js';
-import type { ProtocolVersion } from '../wire/protocol-version.js';
 import type { FlagsOf } from './flags/command.js';
 import type { CoordinatorFlags, NodeFlags, ProxyFlags, ServerFlags } from './flags/role-flags.js';
 import { type limitFlags, quarterOfMemory, timingOf } from './flags/role-flags.js';

@@ -20,8 +20,8 @@ import {
   type SetMinCopiesRequest,
   type View,
 } from '../gen/keychaindb/v1/coordinator.js';
+import { isEligible, isShort, servingOf } from '../model/view.js';
 import type { ProposeOutcome, RaftMember } from '../raft/raft.js';
-import { isEligible, isShort, servingOf } from '../wire/members.js';
 import { isSound, isTied, whyNotChosen } from './detector/evidence.js';
 import { isMember } from './detector/notices.js';
 import { type DetectorState, hasJustStarted, isHeard, patientTiming } from './detector/state.js';

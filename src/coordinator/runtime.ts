@@ -14,8 +14,6 @@ import { KeychainError } from '../base/errors.js';
 import { Lateness } from '../base/lateness.js';
 import type { Random } from '../base/random.js';
 import type { Timing } from '../base/timing.js';
-import { Loop } from '../flow/loop.js';
-import type { Subscribers } from '../flow/subscribers.js';
 import type { Standby } from '../gen/keychaindb/v1/auth.js';
 import {
   type ChainStatusResponse,
@@ -26,11 +24,13 @@ import {
   type View,
   type WatchViewsRequest,
 } from '../gen/keychaindb/v1/coordinator.js';
+import { Loop } from '../log/loop/loop.js';
+import type { Subscribers } from '../log/loop/subscribers.js';
 import type { RaftMember, RaftStatus } from '../raft/raft.js';
-import type { Acceptor, Channel, ChannelHandler } from '../wire/channel.js';
-import { Keepalive } from '../wire/keepalive.js';
-import { pings } from '../wire/pings.js';
-import type { Prober } from '../wire/probe.js';
+import type { Acceptor, Channel, ChannelHandler } from '../rpc/streams/channel.js';
+import { Keepalive } from '../rpc/streams/keepalive.js';
+import { pings } from '../rpc/streams/pings.js';
+import type { Prober } from '../rpc/streams/probe.js';
 import { Clocks } from './clocks.js';
 import {
   type CoordinatorEffect,

@@ -2,6 +2,7 @@ import { distinctUntilChanged, map, pairwise, skipWhile } from 'rxjs';
 import { toHex } from '../base/bytes.js';
 import type { Cancel } from '../base/clock.js';
 import { type Member, MemberState, type View } from '../gen/keychaindb/v1/coordinator.js';
+import { isShort } from '../model/view.js';
 import { proposalsMax, uncommittedBytesMax } from '../raft/limits.js';
 import type { RaftMember, RaftStatus } from '../raft/raft.js';
 import type { RaftHandle } from '../raft/runtime.js';
@@ -12,7 +13,6 @@ import type { RequestMeter } from '../telemetry/request-meter.js';
 import { type Instance, type SpanFacts, type SpanSink, spanOf } from '../telemetry/span.js';
 import { spanIdOf, traceIdNamed } from '../telemetry/span-ids.js';
 import { changeSpanOf, describeChain, describeChange, stateName } from '../telemetry/view-spans.js';
-import { isShort } from '../wire/members.js';
 import type { RegistryMachine } from './registry-machine.js';
 import type { CoordinatorHandle } from './runtime.js';
 

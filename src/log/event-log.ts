@@ -16,8 +16,7 @@ import {
   type StorageEngine,
   type StoredRecord,
   type WriteOp,
-} from './engine.js';
-import { encodeHighWater } from './high-water.js';
+} from './engine/engine.js';
 import {
   blockKey,
   blockPrefix,
@@ -31,10 +30,11 @@ import {
   receiptKey,
   versionPrefix,
   versionsBetween,
-} from './keys.js';
+} from './engine/keys.js';
+import { getChecked, putSealed, seal, unseal } from './engine/record.js';
+import { encodeHighWater } from './high-water.js';
 import { readVersions, type WantedVersion } from './read-versions.js';
 import { RecentBlocks } from './recent-blocks.js';
-import { getChecked, putSealed, seal, unseal } from './record.js';
 import { encodeStoredBlock, readStoredBlocks, type VersionRecord } from './stored-block.js';
 
 export { type LogBlock, origin, sameEntry } from './block.js';

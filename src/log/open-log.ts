@@ -1,9 +1,7 @@
 import { KeychainError, leaveDamage } from '../base/errors.js';
 import { EntryId } from '../gen/keychaindb/v1/log.js';
 import { type LogBlock, origin, sameEntry } from './block.js';
-import type { StorageEngine } from './engine.js';
-import { cleanCloseKey, EventLog, logStartKey, markersMax } from './event-log.js';
-import { decodeHighWater, type SyncedThrough } from './high-water.js';
+import type { StorageEngine } from './engine/engine.js';
 import {
   blockKey,
   blocksBetween,
@@ -13,8 +11,10 @@ import {
   numberOf,
   rangeOfPrefix,
   receiptPrefix,
-} from './keys.js';
-import { getChecked, nameOf, unseal } from './record.js';
+} from './engine/keys.js';
+import { getChecked, nameOf, unseal } from './engine/record.js';
+import { cleanCloseKey, EventLog, logStartKey, markersMax } from './event-log.js';
+import { decodeHighWater, type SyncedThrough } from './high-water.js';
 import { endsOfStored } from './stored-block.js';
 
 /** Synced data is missing or changed: no node may serve from this store, and no coordinator may vote with it. */

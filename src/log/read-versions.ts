@@ -1,8 +1,8 @@
 import { fromMapKey, toMapKey } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
-import type { Addressed, StorageEngine } from './engine.js';
-import { afterKey, numberOf } from './keys.js';
-import { tryUnseal, unseal } from './record.js';
+import type { Addressed, StorageEngine } from './engine/engine.js';
+import { afterKey, numberOf } from './engine/keys.js';
+import { tryUnseal, unseal } from './engine/record.js';
 
 /*
  * Version records lie in the order of their writes, and a list wants them in the order of their keys. The binding has no multi-get, and

@@ -4,9 +4,9 @@ import { KeychainError } from '../base/errors.js';
 import { encoded } from '../base/message-writer.js';
 import { type BlockGap, SplitBlock } from '../gen/keychaindb/v1/store.js';
 import { decodeBlock, type LogBlock, origin } from './block.js';
-import type { Addressed, ScanRange, StorageEngine } from './engine.js';
-import { numberOf, versionsBetween } from './keys.js';
-import { nameOf, unseal } from './record.js';
+import type { Addressed, ScanRange, StorageEngine } from './engine/engine.js';
+import { numberOf, versionsBetween } from './engine/keys.js';
+import { nameOf, unseal } from './engine/record.js';
 
 /*
  * A node stores each version of a key as a record of its own, in the batch of its block. The block is stored without the values that

@@ -4,22 +4,22 @@ import { reasonStatus } from '../base/errors.js';
 import { keyText } from '../base/key-text.js';
 import { LineLimit } from '../base/line-limit.js';
 import { escaped } from '../base/terminal-text.js';
+import type { KeyChange, Operation, OperationResult, WatchStart } from '../gen/keychaindb/v1/kv.js';
 import {
   answerBytesOf,
   type Extent,
   extentOf,
   firstKeyOf,
   requestBytesOf,
-} from '../data/extent.js';
-import { endOf } from '../data/key-range.js';
-import { isRead } from '../data/lookup.js';
-import type { Asked } from '../data/operation.js';
-import type { KeyChange, Operation, OperationResult, WatchStart } from '../gen/keychaindb/v1/kv.js';
-import { claimedUser } from '../login/audit.js';
+} from '../model/operations/extent.js';
+import { endOf } from '../model/operations/key-range.js';
+import { isRead } from '../model/operations/lookup.js';
+import type { Asked } from '../model/operations/operation.js';
 import { type Call, type CallSum, type Connection, hostOf } from '../rpc/call.js';
 import type { Method, StreamMethod, UnaryMethod } from '../rpc/method.js';
 import { noWeights, type Weights } from '../telemetry/heavy-hitters.js';
 import { clientId, type NamedClient, type RecentLoad } from '../telemetry/load.js';
+import { claimedUser } from './login/audit.js';
 
 /** Who sent a request, which keys it named, and its size. It has no value. */
 export interface RequestFields {

@@ -2,8 +2,8 @@ import { filter, finalize, mergeMap, Observable, retry, takeUntil, tap } from 'r
 import type { Clock } from '../base/clock.js';
 import type { Random } from '../base/random.js';
 import type { View, WatchViewsRequest } from '../gen/keychaindb/v1/coordinator.js';
-import { Backoff } from '../retry/backoff.js';
-import type { Dialer } from '../wire/channel.js';
+import { Backoff } from '../rpc/retry/backoff.js';
+import type { Dialer } from '../rpc/streams/channel.js';
 
 /** Every coordinator is dialed; the newest view counts, no matter which one sent it. */
 export interface ViewSources {

@@ -3,12 +3,12 @@ import { KeychainError, overloaded } from '../base/errors.js';
 import { cacheShrinksShare, memoryBounds, requestsWaitShare } from '../base/memory-bounds.js';
 import { measure } from '../base/message-check.js';
 import { heldShare, type ProcessUsage } from '../base/process-usage.js';
-import { cheapBytesMax } from '../data/limits.js';
-import { isCostly, isRead, valueBytesOf } from '../data/lookup.js';
-import type { Verb } from '../data/operation.js';
 import { Operation, type OperationResult } from '../gen/keychaindb/v1/kv.js';
+import { cheapBytesMax } from '../model/operations/limits.js';
+import { isCostly, isRead, valueBytesOf } from '../model/operations/lookup.js';
+import type { Verb } from '../model/operations/operation.js';
 import { callerWaits } from '../rpc/call.js';
-import { errorResult } from '../wire/operation-error.js';
+import { errorResult } from '../rpc/streams/operation-error.js';
 import { AdmissionWindow, type WindowLimits } from './admission-window.js';
 
 /*

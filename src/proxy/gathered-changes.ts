@@ -1,6 +1,6 @@
 import type { Cancel, Clock } from '../base/clock.js';
 import type { KeyChange } from '../gen/keychaindb/v1/kv.js';
-import { bytesOfChange, type WatchPart } from '../wire/watch-parts.js';
+import { bytesOfChange, type WatchPart } from '../rpc/streams/watch-parts.js';
 
 /** Milliseconds that a change waits for later changes. */
 export const gatherMs = 100;

@@ -1,4 +1,4 @@
-import { writesMax } from '../retry/request-ids.js';
+import { writesMax } from '../rpc/retry/request-ids.js';
 import { type Metrics, type MetricTable, membersByState } from '../telemetry/metrics.js';
 import type { RequestMeter } from '../telemetry/request-meter.js';
 import * as limits from './routing/limits.js';

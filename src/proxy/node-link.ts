@@ -1,11 +1,11 @@
 import type { Cancel, Clock } from '../base/clock.js';
 import type { Random } from '../base/random.js';
-import { isLocalRead, isRead, memberOf } from '../data/lookup.js';
 import type { View } from '../gen/keychaindb/v1/coordinator.js';
 import type { Operation, SessionRequest, SessionResponse } from '../gen/keychaindb/v1/kv.js';
-import { Backoff } from '../retry/backoff.js';
-import { BatchSender } from '../wire/batch-sender.js';
-import type { Channel, Dialer } from '../wire/channel.js';
+import { isLocalRead, isRead, memberOf } from '../model/operations/lookup.js';
+import { Backoff } from '../rpc/retry/backoff.js';
+import { BatchSender } from '../rpc/streams/batch-sender.js';
+import type { Channel, Dialer } from '../rpc/streams/channel.js';
 import { connectedAfterMs, messageLimits, messagePace } from './routing/limits.js';
 
 export interface NodeLinkOptions {

@@ -1,10 +1,10 @@
-import { whyNotCertified } from '../data/login.js';
 import type { View } from '../gen/keychaindb/v1/coordinator.js';
 import { KVService, type SessionRequest, type SessionResponse } from '../gen/keychaindb/v1/kv.js';
 import { type RelayRequest, ServerService } from '../gen/keychaindb/v1/server.js';
+import { whyNotCertified } from '../model/operations/login.js';
 import { type Method, stream } from '../rpc/method.js';
 import type { Network } from '../rpc/network.js';
-import type { Acceptor, Channel, Dialer } from '../wire/channel.js';
+import type { Acceptor, Channel, Dialer } from '../rpc/streams/channel.js';
 import { NodeLink, type NodeLinkOptions } from './node-link.js';
 
 /*

@@ -14,10 +14,6 @@ import type { ProcessUsage } from '../base/process-usage.js';
 import type { Random } from '../base/random.js';
 import type { Timing } from '../base/timing.js';
 import { copyEvery, youngMap } from '../base/young-copy.js';
-import type { OperationLimits } from '../data/limits.js';
-import { isLocalRead, memberOf, validateOperation } from '../data/lookup.js';
-import { Loop } from '../flow/loop.js';
-import type { OfKind, Subscribers } from '../flow/subscribers.js';
 import type { View } from '../gen/keychaindb/v1/coordinator.js';
 import type {
   LogPosition,
@@ -27,17 +23,21 @@ import type {
   SessionResponse,
 } from '../gen/keychaindb/v1/kv.js';
 import type { RelayRequest } from '../gen/keychaindb/v1/server.js';
-import { Logins, type Resend } from '../login/logins.js';
+import { Loop } from '../log/loop/loop.js';
+import type { OfKind, Subscribers } from '../log/loop/subscribers.js';
+import type { OperationLimits } from '../model/operations/limits.js';
+import { isLocalRead, memberOf, validateOperation } from '../model/operations/lookup.js';
+import { isShort } from '../model/view.js';
 import { callerWaits } from '../rpc/call.js';
 import type { Edge } from '../rpc/operations.js';
-import type { Dialer } from '../wire/channel.js';
-import { Keepalive } from '../wire/keepalive.js';
-import { isShort } from '../wire/members.js';
-import { errorResult } from '../wire/operation-error.js';
-import { pings } from '../wire/pings.js';
-import { contextBytes } from '../wire/trace-context.js';
+import type { Dialer } from '../rpc/streams/channel.js';
+import { Keepalive } from '../rpc/streams/keepalive.js';
+import { errorResult } from '../rpc/streams/operation-error.js';
+import { pings } from '../rpc/streams/pings.js';
+import { contextBytes } from '../rpc/streams/trace-context.js';
 import { allViews$, type ViewSources } from './coordinator-views.js';
 import { FairQueue } from './fair-queue.js';
+import { Logins, type Resend } from './login/logins.js';
 import type { NodeLinkOptions } from './node-link.js';
 import { RecentAnswers } from './recent-answers.js';
 import { RoutedLink, throughRelays } from './relay.js';

@@ -1,10 +1,10 @@
 import type { Clock } from '../base/clock.js';
 import { badRequest, type KeychainError } from '../base/errors.js';
 import type { WatchRequest, WatchResponse, WatchStart } from '../gen/keychaindb/v1/kv.js';
-import type { ClientWatches, OpenWatch } from '../retry/watches.js';
-import type { Acceptor, Channel, ChannelHandler } from '../wire/channel.js';
-import { noChanges } from '../wire/watch-parts.js';
-import { WatchSender } from '../wire/watch-sender.js';
+import type { ClientWatches, OpenWatch } from '../rpc/retry/watches.js';
+import type { Acceptor, Channel, ChannelHandler } from '../rpc/streams/channel.js';
+import { noChanges } from '../rpc/streams/watch-parts.js';
+import { WatchSender } from '../rpc/streams/watch-sender.js';
 import { GatheredChanges } from './gathered-changes.js';
 
 /** Serves KV.Watch to clients. */

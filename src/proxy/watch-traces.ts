@@ -1,9 +1,9 @@
 import type { Cancel, Clock } from '../base/clock.js';
 import type { WatchResponse } from '../gen/keychaindb/v1/kv.js';
+import type { ChannelHandler } from '../rpc/streams/channel.js';
+import { parentIdOf, traceIdOf } from '../rpc/streams/trace-context.js';
 import { SpanKind, spanOf } from '../telemetry/span.js';
 import { spanIdOf } from '../telemetry/span-ids.js';
-import type { ChannelHandler } from '../wire/channel.js';
-import { parentIdOf, traceIdOf } from '../wire/trace-context.js';
 import type { ProxyTelemetry } from './tracing.js';
 
 export type WatchTelemetry = Pick<ProxyTelemetry, 'own' | 'sink' | 'micros'>;

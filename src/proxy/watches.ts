@@ -5,7 +5,7 @@ import type { Random } from '../base/random.js';
 import { clientSilenceMs, type Timing } from '../base/timing.js';
 import type { Member, View } from '../gen/keychaindb/v1/coordinator.js';
 import type { WatchRequest, WatchResponse, WatchStart } from '../gen/keychaindb/v1/kv.js';
-import type { Logins } from '../login/logins.js';
+import { servingOf } from '../model/view.js';
 import {
   type ClientWatches,
   type ListedWatch,
@@ -13,12 +13,12 @@ import {
   ResumingWatches,
   type ResumingWatchesOptions,
   type WatchReader,
-} from '../retry/watches.js';
-import type { Acceptor, ChannelHandler, Dialer } from '../wire/channel.js';
-import { Keepalive } from '../wire/keepalive.js';
-import { servingOf } from '../wire/members.js';
-import { pings } from '../wire/pings.js';
-import { WatchMemory } from '../wire/send-window.js';
+} from '../rpc/retry/watches.js';
+import type { Acceptor, ChannelHandler, Dialer } from '../rpc/streams/channel.js';
+import { Keepalive } from '../rpc/streams/keepalive.js';
+import { pings } from '../rpc/streams/pings.js';
+import { WatchMemory } from '../rpc/streams/send-window.js';
+import type { Logins } from './login/logins.js';
 import { replicasFor } from './routing/route.js';
 import { acceptWatches } from './watch-stream.js';
 import { type WatchTelemetry, WatchTraces } from './watch-traces.js';

@@ -1,9 +1,9 @@
 import { assert } from '../base/assert.js';
 import { noBytes } from '../base/bytes.js';
-import type { Decision } from '../flow/loop.js';
 import type { EntryId } from '../gen/keychaindb/v1/log.js';
 import type { RaftMessage } from '../gen/keychaindb/v1/raft.js';
 import type { LogBlock } from '../log/event-log.js';
+import type { Decision } from '../log/loop/loop.js';
 import {
   continueRemoval,
   expireRemoval,

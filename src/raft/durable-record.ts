@@ -1,10 +1,10 @@
 import { assert } from '../base/assert.js';
 import { KeychainError } from '../base/errors.js';
 import { EntryId, RaftGroup, RaftSnapshot } from '../gen/keychaindb/v1/log.js';
-import { type Put, put } from '../log/engine.js';
+import { type Put, put } from '../log/engine/engine.js';
+import { metaKey } from '../log/engine/keys.js';
+import { missingRecord, putSealed } from '../log/engine/record.js';
 import { type EventLog, origin } from '../log/event-log.js';
-import { metaKey } from '../log/keys.js';
-import { missingRecord, putSealed } from '../log/record.js';
 import {
   type DurableState,
   emptyDurable,

@@ -1,7 +1,7 @@
 import type { Cancel, Clock } from '../base/clock.js';
 import type { RaftMessage } from '../gen/keychaindb/v1/raft.js';
-import type { Channel, Dialer } from '../wire/channel.js';
-import type { Prober } from '../wire/probe.js';
+import type { Channel, Dialer } from '../rpc/streams/channel.js';
+import type { Prober } from '../rpc/streams/probe.js';
 import { probeAgainMs, probeMs, redialMs, strangersMax } from './limits.js';
 
 interface Link {

@@ -7,16 +7,16 @@ import { Lateness } from '../base/lateness.js';
 import type { Random } from '../base/random.js';
 import { commandLine } from '../base/shell-command.js';
 import type { Timing } from '../base/timing.js';
-import { Loop } from '../flow/loop.js';
-import type { Subscribers } from '../flow/subscribers.js';
 import type { RaftGroup } from '../gen/keychaindb/v1/log.js';
 import type { GroupChange, RaftMessage } from '../gen/keychaindb/v1/raft.js';
 import { decodeBlock } from '../log/block.js';
 import type { EventLog, LogBlock } from '../log/event-log.js';
-import type { Acceptor, Dialer } from '../wire/channel.js';
-import { Keepalive } from '../wire/keepalive.js';
-import { pings } from '../wire/pings.js';
-import type { Prober } from '../wire/probe.js';
+import { Loop } from '../log/loop/loop.js';
+import type { Subscribers } from '../log/loop/subscribers.js';
+import type { Acceptor, Dialer } from '../rpc/streams/channel.js';
+import { Keepalive } from '../rpc/streams/keepalive.js';
+import { pings } from '../rpc/streams/pings.js';
+import type { Prober } from '../rpc/streams/probe.js';
 import {
   answerApplied,
   answerRestored,

@@ -1,6 +1,6 @@
 import { noBytes } from '../base/bytes.js';
-import type { Decision } from '../flow/loop.js';
 import type { RaftMessage } from '../gen/keychaindb/v1/raft.js';
+import type { Decision } from '../log/loop/loop.js';
 import type { Moment, RaftEffect, Refusal } from './inputs.js';
 import { evolve, keepsLog, type Proposer, type RaftEvent, type RaftState } from './state.js';
 

@@ -2,7 +2,7 @@ import { noBytes } from '../base/bytes.js';
 import type { Cancel } from '../base/clock.js';
 import type { KeychainError } from '../base/errors.js';
 import { deadlineMsDefault, deadlineMsMax } from '../base/limits.js';
-import type { Asked } from '../data/operation.js';
+import type { Asked } from '../model/operations/operation.js';
 import type { Peer } from './identity.js';
 import type { ResponseBudget } from './response-budget.js';
 

@@ -3,8 +3,6 @@ import { toHex } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
 import type { Random } from '../base/random.js';
 import { plain } from '../base/terminal-text.js';
-import type { Channel, ChannelHandler } from '../wire/channel.js';
-import { forced, parseTraceparent, traceIdOf } from '../wire/trace-context.js';
 import { type Access, notItself } from './access.js';
 import type { Call, Connection } from './call.js';
 import { certifiedToken } from './certified-user.js';
@@ -15,6 +13,8 @@ import type { Method, StreamMethod, UnaryMethod } from './method.js';
 import type { RequestMemory } from './request-memory.js';
 import { ResponseBudget, type ResponseMemory } from './response-budget.js';
 import type { Rule } from './rules.js';
+import type { Channel, ChannelHandler } from './streams/channel.js';
+import { forced, parseTraceparent, traceIdOf } from './streams/trace-context.js';
 
 /** Names the cluster that a call is meant for: an address may have passed to a process of another cluster. */
 export const clusterHeader = 'x-keychaindb-cluster';

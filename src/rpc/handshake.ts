@@ -1,13 +1,13 @@
 import type { Clock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { plain } from '../base/terminal-text.js';
+import { OwnCluster } from './own-cluster.js';
 import {
   type ProtocolVersion,
   protocolVersion,
   versionText,
   whyRefused,
-} from '../wire/protocol-version.js';
-import { OwnCluster } from './own-cluster.js';
+} from './streams/protocol-version.js';
 
 export const versionHeader = 'x-keychaindb-protocol';
 const processHeader = 'x-keychaindb-process';

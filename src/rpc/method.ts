@@ -1,15 +1,15 @@
 import type { MethodDefinition } from '@grpc/grpc-js';
 import type { KeychainError } from '../base/errors.js';
-import type { Channel, ChannelHandler } from '../wire/channel.js';
 import type { Call } from './call.js';
 import { type Rule, ruleFor } from './rules.js';
+import type { Channel, ChannelHandler } from './streams/channel.js';
 
 /** The path and the codecs of a method, as ts-proto generates them. */
 export type Definition<Request = unknown, Response = unknown> = MethodDefinition<
   Request,
   Response
 > & {
-  /** For a stream: the encoding in pieces, which avoid a copy or are shared (wire/shared-encoding.ts). Undefined: the message is small. */
+  /** For a stream: the encoding in pieces, which avoid a copy or are shared (rpc/streams/shared-encoding.ts). Undefined: the message is small. */
   responsePieces?(response: Response): readonly Uint8Array[] | undefined;
 };
 

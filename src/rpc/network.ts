@@ -1,10 +1,10 @@
 import type { Clock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
-import type { Dialer } from '../wire/channel.js';
-import { openLocalChannel } from '../wire/local-channel.js';
-import type { Prober } from '../wire/probe.js';
 import { type Connection, PlainCall } from './call.js';
 import type { Definition, Method, StreamMethod } from './method.js';
+import type { Dialer } from './streams/channel.js';
+import { openLocalChannel } from './streams/local-channel.js';
+import type { Prober } from './streams/probe.js';
 
 /** The calling side of a process. `src/net` has the one with sockets, and the simulator has its own. */
 export interface Network extends Prober {

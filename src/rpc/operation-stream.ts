@@ -3,7 +3,6 @@ import { KeychainError, overloaded } from '../base/errors.js';
 import { streamOperationsMax } from '../base/limits.js';
 import { memoryBounds } from '../base/memory-bounds.js';
 import { TimeSlices } from '../base/time-slices.js';
-import { isRead, valueBytesOf } from '../data/lookup.js';
 import type { View } from '../gen/keychaindb/v1/coordinator.js';
 import type {
   Operation,
@@ -11,9 +10,10 @@ import type {
   SessionRequest,
   SessionResponse,
 } from '../gen/keychaindb/v1/kv.js';
-import type { Channel, ChannelHandler } from '../wire/channel.js';
-import { errorResult } from '../wire/operation-error.js';
+import { isRead, valueBytesOf } from '../model/operations/lookup.js';
 import { smallBytes } from './response-budget.js';
+import type { Channel, ChannelHandler } from './streams/channel.js';
+import { errorResult } from './streams/operation-error.js';
 
 /** Bytes of the values in one message. */
 const resultBytesMax = 2 << 20;

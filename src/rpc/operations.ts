@@ -1,11 +1,12 @@
 import { BinaryReader, WireType } from '@bufbuild/protobuf/wire';
 import { KeychainError } from '../base/errors.js';
+import { KVService, type Operation, type OperationResult } from '../gen/keychaindb/v1/kv.js';
 import {
   type OperationLimits,
   validateKeySize,
   validateValueSize,
   valueBytesFlag,
-} from '../data/limits.js';
+} from '../model/operations/limits.js';
 import {
   askedOf,
   isRead,
@@ -13,10 +14,8 @@ import {
   type UnaryCall,
   unaryCalls,
   valueBytesOf,
-} from '../data/lookup.js';
-import type { Answer, Asked } from '../data/operation.js';
-import { KVService, type Operation, type OperationResult } from '../gen/keychaindb/v1/kv.js';
-import { fromOperationError } from '../wire/operation-error.js';
+} from '../model/operations/lookup.js';
+import type { Answer, Asked } from '../model/operations/operation.js';
 import { type Call, callerWaits } from './call.js';
 import { type Definition, type Method, unary } from './method.js';
 import {
@@ -26,6 +25,7 @@ import {
   smallBytes,
   type Waiter,
 } from './response-budget.js';
+import { fromOperationError } from './streams/operation-error.js';
 
 /** Where an operation came in: the call of a client, or only an interface if the process itself asks. */
 export type Edge = Call | 'grpc' | 'http' | 'session';

@@ -2,7 +2,7 @@ import { type Cancel, type Clock, every } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { deadlineMsMax } from '../base/limits.js';
 import { memoryBounds } from '../base/memory-bounds.js';
-import { pageBytesMax } from '../data/limits.js';
+import { pageBytesMax } from '../model/operations/limits.js';
 
 /*
  * The memory for large responses, of a process and of each connection. Nobody knows the size of a response before the read, so a read

@@ -7,7 +7,7 @@ import {
   type ClusterStatusResponse,
   CoordinatorService,
 } from '../gen/keychaindb/v1/coordinator.js';
-import type { StorageEngine } from '../log/engine.js';
+import type { StorageEngine } from '../log/engine/engine.js';
 import { openLog } from '../log/open-log.js';
 import { admittedIn, isOfOtherGroup, type Witness } from '../raft/admission.js';
 import { isBlank, readDurable } from '../raft/durable-record.js';

@@ -1,8 +1,8 @@
 import type { BehaviorSubject } from 'rxjs';
-import type { ArchiveConfig } from '../archive/archiver.js';
 import type { Timing } from '../base/timing.js';
 import type { NodeOptions } from '../chain/runtime.js';
-import type { OperationLimits } from '../data/limits.js';
+import type { ArchiveConfig } from '../copy/archive/archiver.js';
+import type { OperationLimits } from '../model/operations/limits.js';
 import type { HealthCheck } from '../net/http/health.js';
 import type { PageRules } from '../net/http/web-pages.js';
 import type { NodePlace } from '../proxy/routing/state.js';

@@ -2,8 +2,8 @@ import type { Observable } from 'rxjs';
 import { noBytes } from '../base/bytes.js';
 import type { WipeCause } from '../chain/protocol/inputs.js';
 import { ServerLife, type Stranger } from '../gen/keychaindb/v1/coordinator.js';
-import type { FolderKind } from '../log/data-folder.js';
-import type { QuarantinedCopy } from '../log/set-aside.js';
+import type { FolderKind } from '../log/directory/data-folder.js';
+import type { QuarantinedCopy } from '../log/directory/set-aside.js';
 import type { Logger } from '../telemetry/log.js';
 import type { MetricTable } from '../telemetry/metrics.js';
 

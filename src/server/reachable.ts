@@ -1,7 +1,7 @@
 import { KeychainError } from '../base/errors.js';
 import { RaftService } from '../gen/keychaindb/v1/raft.js';
 import { type Method, unary } from '../rpc/method.js';
-import type { Prober } from '../wire/probe.js';
+import type { Prober } from '../rpc/streams/probe.js';
 import { askAll } from './ask-all.js';
 import type { Host } from './host.js';
 

@@ -4,11 +4,11 @@ import { everyoneIn } from '../chain/protocol/views.js';
 import { rememberSeen } from '../chain/store/node-store.js';
 import type { View } from '../gen/keychaindb/v1/coordinator.js';
 import { KVService } from '../gen/keychaindb/v1/kv.js';
-import type { DataFolder } from '../log/data-folder.js';
-import { getChecked } from '../log/record.js';
+import type { DataFolder } from '../log/directory/data-folder.js';
+import { getChecked } from '../log/engine/record.js';
 import { type StrictFlags, strictFlagsOf } from '../rpc/client-auth.js';
 import type { OwnCluster } from '../rpc/own-cluster.js';
-import { connectMs, type Dialer } from '../wire/channel.js';
+import { connectMs, type Dialer } from '../rpc/streams/channel.js';
 import type { Host } from './host.js';
 
 /* R34: what a process stores about its cluster, and how it starts from that without asking anybody. */

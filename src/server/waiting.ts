@@ -6,7 +6,7 @@ import { CoordinatorService } from '../gen/keychaindb/v1/coordinator.js';
 import { KVService } from '../gen/keychaindb/v1/kv.js';
 import { RaftService } from '../gen/keychaindb/v1/raft.js';
 import { ServerService } from '../gen/keychaindb/v1/server.js';
-import type { Caller } from '../log/data-folder.js';
+import type { Caller } from '../log/directory/data-folder.js';
 import type { Listener } from '../net/http/endpoint.js';
 import { healthRoutes } from '../net/http/health.js';
 import { bindRoutes, type Route } from '../net/http/route.js';

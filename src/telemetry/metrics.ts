@@ -1,7 +1,7 @@
 import type { Registry } from 'prom-client';
 import { memoryLimitBytes } from '../base/process-usage.js';
 import { MemberState, type View } from '../gen/keychaindb/v1/coordinator.js';
-import type { StorageEngine } from '../log/engine.js';
+import type { StorageEngine } from '../log/engine/engine.js';
 import type { Histogram } from './histogram.js';
 import type { Aggregator, MetricSamples } from './metrics-sum.js';
 import type { RequestMeter } from './request-meter.js';

@@ -1,6 +1,6 @@
 import { toHex } from '../base/bytes.js';
 import type { EntryId } from '../gen/keychaindb/v1/log.js';
-import { contextOf, isSampled, parentIdOf, traceIdOf } from '../wire/trace-context.js';
+import { contextOf, isSampled, parentIdOf, traceIdOf } from '../rpc/streams/trace-context.js';
 
 /* Ids are computed, not sent: from the entry and the view, every node knows the ids of its own spans and of the span that caused them. */
 

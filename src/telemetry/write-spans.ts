@@ -1,13 +1,13 @@
 import { toHex } from '../base/bytes.js';
-import type { Named } from '../data/key-value.js';
-import { type LogRecord, writesOf } from '../data/records.js';
 import {
   ChainRecord,
   type Envelope,
   type HopRecord,
   type RequestId,
 } from '../gen/keychaindb/v1/log.js';
-import { isSampled, parentIdOf, traceIdOf } from '../wire/trace-context.js';
+import type { Named } from '../model/operations/key-value.js';
+import { type LogRecord, writesOf } from '../model/operations/records.js';
+import { isSampled, parentIdOf, traceIdOf } from '../rpc/streams/trace-context.js';
 import {
   type Attributes,
   type Instance,

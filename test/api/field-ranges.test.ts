@@ -1,14 +1,14 @@
 import t from 'tap';
 import { type ApiParts, kvMethods } from '../../src/api/service.js';
 import { noBytes } from '../../src/base/bytes.js';
-import { operationLimitsDefault as limits } from '../../src/data/limits.js';
-import { validateOperation } from '../../src/data/lookup.js';
 import {
   HistoryRequest,
   KVService,
   type Operation,
   type SessionRequest,
 } from '../../src/gen/keychaindb/v1/kv.js';
+import { operationLimitsDefault as limits } from '../../src/model/operations/limits.js';
+import { validateOperation } from '../../src/model/operations/lookup.js';
 import { refusal } from '../support/refusal.js';
 
 function history(fields: Partial<HistoryRequest>): Operation {

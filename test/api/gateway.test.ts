@@ -1,7 +1,7 @@
 import t from 'tap';
 import { routes } from '../../src/api/rest/routes.js';
 import { KeychainError } from '../../src/base/errors.js';
-import { type Comparison, txnRequestOf } from '../../src/data/transaction.js';
+import { type Comparison, txnRequestOf } from '../../src/model/operations/transaction.js';
 import { originForm } from '../../src/net/http/router.js';
 import { listenWith } from '../../tools/lab/base/listener.js';
 import { keyOf } from '../support/operations.js';

@@ -1,8 +1,8 @@
 import type { TSchema } from '@sinclair/typebox';
 import t from 'tap';
+import { encodeRequest } from '../../src/api/etcd/http/json-messages.js';
 import { Txn } from '../../src/api/json/schemas.js';
 import { routes } from '../../src/api/rest/routes.js';
-import { encodeRequest } from '../../src/etcd/http/json-messages.js';
 import { ask, type Fake, startFake } from './fake-gateway.js';
 
 /** For each object that a schema allows, a value with the field `zz` there, and the path of that field. */

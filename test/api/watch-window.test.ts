@@ -1,6 +1,6 @@
 import { get } from 'node:http';
 import t from 'tap';
-import type { WatchReader } from '../../src/retry/watches.js';
+import type { WatchReader } from '../../src/rpc/retry/watches.js';
 import { startFake } from './fake-gateway.js';
 
 t.test(

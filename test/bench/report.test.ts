@@ -89,7 +89,7 @@ t.test('a profile leaves out the time of its own start', async (t) => {
 
 t.test('a profile names the modules inside a bundle', async (t) => {
   const bundle =
-    '// dist/src/log/keys.js\nfunction a() {}\n// dist/src/net/grpc/call.js\nfunction b() {}';
+    '// dist/src/log/engine/keys.js\nfunction a() {}\n// dist/src/net/grpc/call.js\nfunction b() {}';
   const url = 'file:///k/dist/program/chunk.js';
   const nodes = [1, 3].map((id) => ({ id, callFrame: { functionName: '', url, lineNumber: id } }));
   const profile = unbundled({ nodes, samples: [1, 3], timeDeltas: [1e6, 3e6] }, () => bundle);

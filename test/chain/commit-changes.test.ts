@@ -5,7 +5,7 @@ import { CommitChanges, storeDelayMs, unstoredEntriesMax } from '../../src/chain
 import { watermarkKey } from '../../src/chain/store/node-store.js';
 import { VersionStore } from '../../src/chain/store/version-store.js';
 import { EntryId } from '../../src/gen/keychaindb/v1/log.js';
-import type { WriteOp } from '../../src/log/engine.js';
+import type { WriteOp } from '../../src/log/engine/engine.js';
 import { openLog } from '../../src/log/open-log.js';
 import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 import { turns } from '../log/held-engine.js';

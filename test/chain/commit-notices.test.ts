@@ -1,7 +1,7 @@
 import t from 'tap';
 import { recordLevelKnown } from '../../src/base/record-level.js';
 import { headerTo } from '../../src/chain/protocol/turn.js';
-import type { AskedWrite } from '../../src/data/operation.js';
+import type { AskedWrite } from '../../src/model/operations/operation.js';
 import { type Packet, PureCluster, tellsCommit } from '../support/pure-cluster.js';
 import { view } from '../support/views.js';
 

@@ -1,8 +1,8 @@
 import t from 'tap';
 import { KeychainError } from '../../src/base/errors.js';
 import { logBoundsDefault } from '../../src/chain/protocol/limits.js';
-import { compact as operation } from '../../src/data/compact.js';
-import type { AskedWrite } from '../../src/data/operation.js';
+import { compact as operation } from '../../src/model/operations/compact.js';
+import type { AskedWrite } from '../../src/model/operations/operation.js';
 import { PureCluster, tellsCommit } from '../support/pure-cluster.js';
 import { view } from '../support/views.js';
 

@@ -26,8 +26,8 @@ import {
   SessionRecord,
 } from '../../src/gen/keychaindb/v1/log.js';
 import { encodeBlock, payloadChecksum } from '../../src/log/block.js';
+import { outcomeKey, sessionKey } from '../../src/log/engine/keys.js';
 import type { LogBlock } from '../../src/log/event-log.js';
-import { outcomeKey, sessionKey } from '../../src/log/keys.js';
 import { keysOfMap } from '../../tools/lab/chain/keys-of-map.js';
 import { PureCluster, promise } from '../support/pure-cluster.js';
 import { view } from '../support/views.js';

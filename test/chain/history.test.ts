@@ -12,19 +12,19 @@ import {
   versionRecordsOf,
 } from '../../src/chain/store/version-record.js';
 import { holdMs, VersionStore } from '../../src/chain/store/version-store.js';
-import type { LogRecord } from '../../src/data/records.js';
 import { RangeResponse } from '../../src/gen/etcdserverpb/kv.js';
 import { ChainRecord } from '../../src/gen/keychaindb/v1/log.js';
 import { encodeBlock, payloadChecksum } from '../../src/log/block.js';
-import { type LogBlock, origin } from '../../src/log/event-log.js';
 import {
   blockKey,
   indexChunkKey,
   indexPrefix,
   versionKey,
   versionPrefix,
-} from '../../src/log/keys.js';
+} from '../../src/log/engine/keys.js';
+import { type LogBlock, origin } from '../../src/log/event-log.js';
 import { openLog } from '../../src/log/open-log.js';
+import type { LogRecord } from '../../src/model/operations/records.js';
 import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 import { SeededRandom } from '../../tools/lab/base/seeded-random.js';
 import { refusal } from '../support/refusal.js';

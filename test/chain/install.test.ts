@@ -6,8 +6,8 @@ import { Installer } from '../../src/chain/store/install.js';
 import { CommitChanges } from '../../src/chain/store/node-log.js';
 import { watermarkKey } from '../../src/chain/store/node-store.js';
 import { VersionStore } from '../../src/chain/store/version-store.js';
-import { put } from '../../src/log/engine.js';
-import { rangeOfPrefix, versionPrefix } from '../../src/log/keys.js';
+import { put } from '../../src/log/engine/engine.js';
+import { rangeOfPrefix, versionPrefix } from '../../src/log/engine/keys.js';
 import { openLog } from '../../src/log/open-log.js';
 import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 

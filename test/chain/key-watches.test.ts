@@ -1,6 +1,6 @@
 import t from 'tap';
 import { KeyWatches } from '../../src/chain/watches/key-watches.js';
-import { watchedKeys } from '../../src/data/watch.js';
+import { watchedKeys } from '../../src/model/operations/watch.js';
 
 const bytes = (text: string): Uint8Array => Buffer.from(text, 'latin1');
 

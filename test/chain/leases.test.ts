@@ -5,8 +5,8 @@ import {
   leaseLookMs,
   leasesInBlockMax,
 } from '../../src/chain/protocol/limits.js';
-import type { AskedWrite } from '../../src/data/operation.js';
-import { txnRequestOf } from '../../src/data/transaction.js';
+import type { AskedWrite } from '../../src/model/operations/operation.js';
+import { txnRequestOf } from '../../src/model/operations/transaction.js';
 import { type Packet, PureCluster, promise, tellsCommit } from '../support/pure-cluster.js';
 import { view } from '../support/views.js';
 

@@ -15,7 +15,7 @@ import { versionRecordsOf } from '../../src/chain/store/version-record.js';
 import { VersionStore } from '../../src/chain/store/version-store.js';
 import { Outcome, SessionRecord, SnapshotBase } from '../../src/gen/keychaindb/v1/log.js';
 import { encodeBlock, type LogBlock } from '../../src/log/block.js';
-import { outcomeKey, sessionKey } from '../../src/log/keys.js';
+import { outcomeKey, sessionKey } from '../../src/log/engine/keys.js';
 import { openLog } from '../../src/log/open-log.js';
 import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 import { SeededRandom } from '../../tools/lab/base/seeded-random.js';

@@ -10,9 +10,9 @@ import {
 } from '../../src/chain/store/version-record.js';
 import { VersionStore } from '../../src/chain/store/version-store.js';
 import { ChainRecord, Envelope } from '../../src/gen/keychaindb/v1/log.js';
-import { BlobEngine, blobOptionsDefault } from '../../src/log/blob-engine.js';
 import { encodeBlock, origin, payloadChecksum } from '../../src/log/block.js';
-import { versionKey } from '../../src/log/keys.js';
+import { BlobEngine, blobOptionsDefault } from '../../src/log/engine/blob-engine.js';
+import { versionKey } from '../../src/log/engine/keys.js';
 import { openLog } from '../../src/log/open-log.js';
 import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 

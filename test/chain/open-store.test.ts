@@ -12,11 +12,11 @@ import {
   TransferProgress,
 } from '../../src/gen/keychaindb/v1/log.js';
 import { encodeBlock, payloadChecksum } from '../../src/log/block.js';
-import { DataFolder } from '../../src/log/data-folder.js';
-import { blockKey, metaKey, sessionKey } from '../../src/log/keys.js';
+import { DataFolder } from '../../src/log/directory/data-folder.js';
+import { blockKey, metaKey, sessionKey } from '../../src/log/engine/keys.js';
+import { putSealed, seal, unseal } from '../../src/log/engine/record.js';
+import { readError } from '../../src/log/engine/rocks-status.js';
 import { openLog } from '../../src/log/open-log.js';
-import { putSealed, seal, unseal } from '../../src/log/record.js';
-import { readError } from '../../src/log/rocks-status.js';
 import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 import { SeededRandom } from '../../tools/lab/base/seeded-random.js';
 import { view } from '../support/views.js';

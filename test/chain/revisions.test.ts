@@ -1,5 +1,5 @@
 import t from 'tap';
-import type { AskedWrite } from '../../src/data/operation.js';
+import type { AskedWrite } from '../../src/model/operations/operation.js';
 import { PureCluster, tellsCommit } from '../support/pure-cluster.js';
 import { view } from '../support/views.js';
 

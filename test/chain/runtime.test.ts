@@ -12,8 +12,8 @@ import type {
 } from '../../src/gen/keychaindb/v1/coordinator.js';
 import type { Operation, SessionRequest, SessionResponse } from '../../src/gen/keychaindb/v1/kv.js';
 import { openLog } from '../../src/log/open-log.js';
+import { contextOf } from '../../src/rpc/streams/trace-context.js';
 import type { Span } from '../../src/telemetry/span.js';
-import { contextOf } from '../../src/wire/trace-context.js';
 import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 import { identityOf } from '../../tools/lab/chain/pure-node.js';
 import { FakeChannel, FakeDialer } from '../support/fake-channel.js';

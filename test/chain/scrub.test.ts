@@ -7,10 +7,6 @@ import { comparePaceDefault } from '../../src/chain/protocol/comparison.js';
 import { partOfKeys, partOfLease, partOfUsers } from '../../src/chain/protocol/doubts.js';
 import { disputeOf, messageOf, type StatePart } from '../../src/chain/protocol/findings.js';
 import { type NodeHandle, startNode } from '../../src/chain/runtime.js';
-import { rangeOfName } from '../../src/data/key-range.js';
-import { operationLimitsDefault } from '../../src/data/limits.js';
-import type { Asked } from '../../src/data/operation.js';
-import { type Transaction, txnRequestOf } from '../../src/data/transaction.js';
 import { Standing } from '../../src/gen/keychaindb/v1/coordinator.js';
 import {
   CompactRequest,
@@ -21,10 +17,14 @@ import {
   RangeRequest,
 } from '../../src/gen/keychaindb/v1/kv.js';
 import { KeyValue } from '../../src/gen/mvccpb/kv.js';
+import { blockKey, leaseKey, markerPrefix, versionKey } from '../../src/log/engine/keys.js';
+import { seal, unseal } from '../../src/log/engine/record.js';
 import type { EventLog } from '../../src/log/event-log.js';
-import { blockKey, leaseKey, markerPrefix, versionKey } from '../../src/log/keys.js';
 import { openLog } from '../../src/log/open-log.js';
-import { seal, unseal } from '../../src/log/record.js';
+import { rangeOfName } from '../../src/model/operations/key-range.js';
+import { operationLimitsDefault } from '../../src/model/operations/limits.js';
+import type { Asked } from '../../src/model/operations/operation.js';
+import { type Transaction, txnRequestOf } from '../../src/model/operations/transaction.js';
 import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 import { identityOf } from '../../tools/lab/chain/pure-node.js';
 import { FakeChannel, FakeDialer } from '../support/fake-channel.js';

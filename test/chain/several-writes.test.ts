@@ -1,6 +1,6 @@
 import t from 'tap';
-import type { AskedWrite } from '../../src/data/operation.js';
-import { txnRequestOf } from '../../src/data/transaction.js';
+import type { AskedWrite } from '../../src/model/operations/operation.js';
+import { txnRequestOf } from '../../src/model/operations/transaction.js';
 import { PureCluster, tellsCommit } from '../support/pure-cluster.js';
 import { view } from '../support/views.js';
 

@@ -15,9 +15,9 @@ import {
   type SnapshotChunk,
   type TransferProgress,
 } from '../../src/gen/keychaindb/v1/log.js';
-import { del, put } from '../../src/log/engine.js';
+import { del, put } from '../../src/log/engine/engine.js';
+import { rangeDeletionKey, versionKey } from '../../src/log/engine/keys.js';
 import { BlocksDropped } from '../../src/log/event-log.js';
-import { rangeDeletionKey, versionKey } from '../../src/log/keys.js';
 import { openLog } from '../../src/log/open-log.js';
 import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 import { turns } from '../log/held-engine.js';

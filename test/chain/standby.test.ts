@@ -1,9 +1,9 @@
 import t from 'tap';
 import { KeychainError } from '../../src/base/errors.js';
 import { recordLevelKnown } from '../../src/base/record-level.js';
-import { askedOf, isRead, withRequestId } from '../../src/data/lookup.js';
-import type { RequestOf, Verb } from '../../src/data/operation.js';
 import { StandbyMode } from '../../src/gen/keychaindb/v1/auth.js';
+import { askedOf, isRead, withRequestId } from '../../src/model/operations/lookup.js';
+import type { RequestOf, Verb } from '../../src/model/operations/operation.js';
 import { SimClient } from '../../tools/lab/sim/client.js';
 import { Core } from '../../tools/lab/sim/core.js';
 import { Script } from '../../tools/lab/sim/script.js';

@@ -20,7 +20,6 @@ import { StoredState } from '../../src/chain/store/stored-state.js';
 import { encodeVersion, versionRecordsOf } from '../../src/chain/store/version-record.js';
 import { VersionStore } from '../../src/chain/store/version-store.js';
 import type { EntryId, SnapshotRecord } from '../../src/gen/keychaindb/v1/log.js';
-import type { EventLog, LogBlock } from '../../src/log/event-log.js';
 import {
   afterKey,
   objectKey,
@@ -28,9 +27,10 @@ import {
   sessionPrefix,
   usersKey,
   versionKey,
-} from '../../src/log/keys.js';
+} from '../../src/log/engine/keys.js';
+import { seal } from '../../src/log/engine/record.js';
+import type { EventLog, LogBlock } from '../../src/log/event-log.js';
 import { openLog } from '../../src/log/open-log.js';
-import { seal } from '../../src/log/record.js';
 import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 import { SeededRandom } from '../../tools/lab/base/seeded-random.js';
 import { ManualClock } from '../support/manual-clock.js';

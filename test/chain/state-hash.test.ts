@@ -1,9 +1,9 @@
 import t from 'tap';
-import { noUsers } from '../../src/auth/users.js';
 import { emptyLeases } from '../../src/chain/ledger/leases.js';
 import type { Leases, Session } from '../../src/chain/ledger/ledger.js';
 import { objectDigest, StateHash } from '../../src/chain/store/state-hash.js';
-import type { KeyValue } from '../../src/data/key-value.js';
+import { noUsers } from '../../src/model/auth/users.js';
+import type { KeyValue } from '../../src/model/operations/key-value.js';
 
 /* The hash of a state: equal states have equal hashes, however they came about; different states have different hashes. */
 

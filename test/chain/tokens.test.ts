@@ -1,9 +1,9 @@
 import t from 'tap';
-import { Tickets } from '../../src/auth/tickets.js';
-import { tokenOf } from '../../src/auth/token.js';
-import { noUsers, type Users } from '../../src/auth/users.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { recordLevelKnown } from '../../src/base/record-level.js';
+import { Tickets } from '../../src/model/auth/tickets.js';
+import { tokenOf } from '../../src/model/auth/token.js';
+import { noUsers, type Users } from '../../src/model/auth/users.js';
 import { PureCluster } from '../support/pure-cluster.js';
 import { view } from '../support/views.js';
 

@@ -1,10 +1,14 @@
 import t from 'tap';
 import { KeychainError } from '../../src/base/errors.js';
 import { revisionFoundBy } from '../../src/chain/requests/writes.js';
-import { operationOf } from '../../src/data/lookup.js';
-import type { AskedWrite } from '../../src/data/operation.js';
-import { type Comparison, type Transaction, txnRequestOf } from '../../src/data/transaction.js';
 import type { Served, TxnResult } from '../../src/gen/keychaindb/v1/kv.js';
+import { operationOf } from '../../src/model/operations/lookup.js';
+import type { AskedWrite } from '../../src/model/operations/operation.js';
+import {
+  type Comparison,
+  type Transaction,
+  txnRequestOf,
+} from '../../src/model/operations/transaction.js';
 import { PureCluster, tellsCommit } from '../support/pure-cluster.js';
 import { view } from '../support/views.js';
 

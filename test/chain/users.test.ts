@@ -1,6 +1,6 @@
 import t from 'tap';
 import { Access } from '../../src/gen/keychaindb/v1/auth.js';
-import { addRole, addUser, type Change, enable, grantRole } from '../auth/support.js';
+import { addRole, addUser, type Change, enable, grantRole } from '../model/auth/support.js';
 import { type Packet, PureCluster, promise, tellsCommit, timing } from '../support/pure-cluster.js';
 import { view } from '../support/views.js';
 

@@ -2,7 +2,7 @@ import t from 'tap';
 import { clientSilenceMs } from '../../src/base/timing.js';
 import { commitThrough } from '../../src/chain/ledger/fold.js';
 import { StandbyMode } from '../../src/gen/keychaindb/v1/auth.js';
-import { addUser, enable, grantRole, usersAfter } from '../auth/support.js';
+import { addUser, enable, grantRole, usersAfter } from '../model/auth/support.js';
 import { settled } from '../support/manual-clock.js';
 import { timing } from '../support/pure-cluster.js';
 import { view } from '../support/views.js';

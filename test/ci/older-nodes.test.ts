@@ -1,4 +1,4 @@
-/* etcd's API at an upgraded proxy, while all nodes still run a release (src/etcd/legacy.ts). */
+/* etcd's API at an upgraded proxy, while all nodes still run a release (src/api/etcd/legacy.ts). */
 import t from 'tap';
 import { Lab } from '../../tools/lab/processes/cluster.js';
 import { mainOf, needsHistory } from '../support/release-builds.js';

@@ -2,8 +2,8 @@ import fc from 'fast-check';
 import t from 'tap';
 import { allReasons, KeychainError, type Reason } from '../../src/base/errors.js';
 import { type AttemptResult, type OperationPlan, runOperation } from '../../src/client/attempts.js';
-import { meanings } from '../../src/retry/retry.js';
 import { answerWithinMs } from '../../src/rpc/call.js';
+import { meanings } from '../../src/rpc/retry/retry.js';
 import { ManualClock } from '../support/manual-clock.js';
 import { refusal } from '../support/refusal.js';
 

@@ -5,7 +5,7 @@ import { Endpoint } from '../../src/client/endpoint.js';
 import { aliveMs, checkLookMs, deadLooks, idleMs, patientLooks } from '../../src/client/limits.js';
 import { type CallEnd, SessionCall } from '../../src/client/operation-stream.js';
 import type { SessionRequest, SessionResponse } from '../../src/gen/keychaindb/v1/kv.js';
-import { redialMsFirst } from '../../src/retry/backoff.js';
+import { redialMsFirst } from '../../src/rpc/retry/backoff.js';
 import { type FakeChannel, FakeDialer } from '../support/fake-channel.js';
 import { ManualClock, settled } from '../support/manual-clock.js';
 

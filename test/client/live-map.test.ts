@@ -15,8 +15,8 @@ import {
   type WatchRequest,
   type WatchResponse,
 } from '../../src/gen/keychaindb/v1/kv.js';
-import type { ChannelHandler } from '../../src/wire/channel.js';
-import { partsOf } from '../../src/wire/watch-parts.js';
+import type { ChannelHandler } from '../../src/rpc/streams/channel.js';
+import { partsOf } from '../../src/rpc/streams/watch-parts.js';
 import { SeededRandom } from '../../tools/lab/base/seeded-random.js';
 import { FakeChannel } from '../support/fake-channel.js';
 import { ManualClock } from '../support/manual-clock.js';

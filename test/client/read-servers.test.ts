@@ -31,7 +31,7 @@ import {
   type SessionResponse,
 } from '../../src/gen/keychaindb/v1/kv.js';
 import { freePorts } from '../../src/net/socket/free-ports.js';
-import { toOperationError } from '../../src/wire/operation-error.js';
+import { toOperationError } from '../../src/rpc/streams/operation-error.js';
 import { readers, readUntilAt, SkippingClock } from '../support/read-until.js';
 
 /** A server that answers every read with its name. */

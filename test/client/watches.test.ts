@@ -10,8 +10,8 @@ import {
   type WatchRequest,
   type WatchResponse,
 } from '../../src/gen/keychaindb/v1/kv.js';
-import { unreadBytesMax } from '../../src/retry/watched-changes.js';
-import type { ChannelHandler } from '../../src/wire/channel.js';
+import { unreadBytesMax } from '../../src/rpc/retry/watched-changes.js';
+import type { ChannelHandler } from '../../src/rpc/streams/channel.js';
 import { FakeChannel } from '../support/fake-channel.js';
 import { ManualClock, settled } from '../support/manual-clock.js';
 

@@ -3,10 +3,10 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
-import { saveNew } from '../../src/backup/cluster-snapshot.js';
+import { saveNew } from '../../src/copy/backup/cluster-snapshot.js';
 import { refusal } from '../support/refusal.js';
 
-const module_ = new URL('../../src/backup/cluster-snapshot.js', import.meta.url).href;
+const module_ = new URL('../../src/copy/backup/cluster-snapshot.js', import.meta.url).href;
 
 t.test('a file that the disk has no room for is an error, and is not left behind', async (t) => {
   const file = join(t.testdir(), 'saved');

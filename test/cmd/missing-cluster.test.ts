@@ -1,6 +1,6 @@
 import t from 'tap';
 import { missingCluster, type Surroundings } from '../../src/cmd/verbs/client-command.js';
-import type { ProbeAnswer } from '../../src/wire/probe.js';
+import type { ProbeAnswer } from '../../src/rpc/streams/probe.js';
 
 function around(
   answer: (address: string) => ProbeAnswer,

@@ -9,7 +9,7 @@ import {
   percentEncoded,
   toBase64,
 } from '../../src/console/model/key-text.js';
-import { endOf } from '../../src/data/key-range.js';
+import { endOf } from '../../src/model/operations/key-range.js';
 
 const bytes = (text: string): Uint8Array => new Uint8Array(Buffer.from(text));
 const anyKey = fc.oneof(

@@ -20,7 +20,7 @@ import {
   type NodeHeartbeat,
   NodeVitals,
 } from '../../src/gen/keychaindb/v1/coordinator.js';
-import type { ProbeAnswer } from '../../src/wire/probe.js';
+import type { ProbeAnswer } from '../../src/rpc/streams/probe.js';
 import { leader, member, registry, say, serving, timing, waiting } from '../support/detector.js';
 import { beatOf } from '../support/heartbeats.js';
 

@@ -7,7 +7,7 @@ import { RegistryMachine } from '../../src/coordinator/registry-machine.js';
 import { CoordinatorHandle, type CoordinatorOptions } from '../../src/coordinator/runtime.js';
 import type { CoordinatorPush, NodeHeartbeat } from '../../src/gen/keychaindb/v1/coordinator.js';
 import type { RaftMember, RaftStatus } from '../../src/raft/raft.js';
-import type { Channel } from '../../src/wire/channel.js';
+import type { Channel } from '../../src/rpc/streams/channel.js';
 import { beatOf } from '../support/heartbeats.js';
 import { ManualClock } from '../support/manual-clock.js';
 import { registryOf, viewOf } from '../support/views.js';

@@ -1,6 +1,6 @@
 import t from 'tap';
 import { registryOf, storeLoneGroup } from '../../src/coordinator/lone-group.js';
-import { DataFolder } from '../../src/log/data-folder.js';
+import { DataFolder } from '../../src/log/directory/data-folder.js';
 import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 import { SeededRandom } from '../../tools/lab/base/seeded-random.js';
 import { view } from '../support/views.js';

@@ -7,7 +7,7 @@ import { assertView } from '../../src/coordinator/registry/invariants.js';
 import { decide } from '../../src/coordinator/registry/registry.js';
 import { evolve } from '../../src/coordinator/registry/registry-state.js';
 import type { ChangeView, RegistryCommand } from '../../src/gen/keychaindb/v1/coordinator.js';
-import { servingOf, sparesOf } from '../../src/wire/members.js';
+import { servingOf, sparesOf } from '../../src/model/view.js';
 import { leader, timing } from '../support/detector.js';
 import { beatOf } from '../support/heartbeats.js';
 import { registryOf, storeOf, view } from '../support/views.js';

@@ -1,6 +1,6 @@
 import t from 'tap';
 import type { KeychainClient } from '../../src/client/client.js';
-import { applyAccounts, declaredAccounts } from '../../src/import/declared-accounts.js';
+import { applyAccounts, declaredAccounts } from '../../src/copy/import/declared-accounts.js';
 import { clientFor, startLab } from '../support/labs.js';
 import { refusal } from '../support/refusal.js';
 

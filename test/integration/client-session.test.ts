@@ -12,9 +12,9 @@ import {
   type SessionRequest,
   type SessionResponse,
 } from '../../src/gen/keychaindb/v1/kv.js';
-import type { Channel } from '../../src/wire/channel.js';
-import { errorResult } from '../../src/wire/operation-error.js';
-import { formatTraceparent } from '../../src/wire/trace-context.js';
+import type { Channel } from '../../src/rpc/streams/channel.js';
+import { errorResult } from '../../src/rpc/streams/operation-error.js';
+import { formatTraceparent } from '../../src/rpc/streams/trace-context.js';
 import { Relay } from '../../tools/lab/processes/relay.js';
 import { runProgram } from '../support/commands.js';
 import { serveBidi } from '../support/grpc-js.js';

@@ -1,13 +1,13 @@
 import { readFileSync } from 'node:fs';
 import t from 'tap';
 import { EtcdClient } from '../../tools/lab/etcd-api/client.js';
-import { Conversation } from '../etcd/conversations/converse.js';
-import { ranges, revisions, writes } from '../etcd/conversations/keys.js';
-import { leases } from '../etcd/conversations/leases.js';
-import { locks } from '../etcd/conversations/locks.js';
-import { others } from '../etcd/conversations/others.js';
-import { transactions } from '../etcd/conversations/transactions.js';
-import { watches } from '../etcd/conversations/watches.js';
+import { Conversation } from '../api/etcd/conversations/converse.js';
+import { ranges, revisions, writes } from '../api/etcd/conversations/keys.js';
+import { leases } from '../api/etcd/conversations/leases.js';
+import { locks } from '../api/etcd/conversations/locks.js';
+import { others } from '../api/etcd/conversations/others.js';
+import { transactions } from '../api/etcd/conversations/transactions.js';
+import { watches } from '../api/etcd/conversations/watches.js';
 import { startLab } from '../support/labs.js';
 
 /* Clients of etcd get the answers of etcd 3.6.17, which recorded them in the same conversations. */

@@ -9,12 +9,12 @@ import {
   status,
 } from '@grpc/grpc-js';
 import t from 'tap';
+import { etcdHealthRoutes } from '../../src/api/etcd/http/health.js';
+import { httpRoutes } from '../../src/api/etcd/http/routes.js';
 import { routes } from '../../src/api/rest/routes.js';
 import { systemClock } from '../../src/base/clock.js';
 import type { KeychainClient } from '../../src/client/client.js';
 import { consoleRoutes } from '../../src/console/routes.js';
-import { etcdHealthRoutes } from '../../src/etcd/http/health.js';
-import { httpRoutes } from '../../src/etcd/http/routes.js';
 import { AuthService } from '../../src/gen/etcdserverpb/auth.js';
 import { ClusterService } from '../../src/gen/etcdserverpb/cluster.js';
 import { KVService as EtcdService } from '../../src/gen/etcdserverpb/kv.js';

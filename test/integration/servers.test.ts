@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import t from 'tap';
-import { memberIdOf } from '../../src/etcd/call.js';
+import { memberIdOf } from '../../src/api/etcd/call.js';
 import { readRun } from '../../src/proxy/routing/route.js';
 import { until } from '../../tools/lab/base/until.js';
 import { runVerb } from '../../tools/lab/processes/restored.js';

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { readAttemptMs } from '../../src/retry/retry.js';
+import { readAttemptMs } from '../../src/rpc/retry/retry.js';
 import { clientFor, enableUsers, startLab } from '../support/labs.js';
 import { readers, readUntilAt, SkippingClock } from '../support/read-until.js';
 

@@ -3,12 +3,12 @@ import { once } from 'node:events';
 import { lstatSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
+import { filled } from '../../src/base/output-text.js';
 import { progressText } from '../../src/base/progress.js';
 import { textFor } from '../../src/base/terminal-text.js';
 import { passwordFrom } from '../../src/cmd/terminal/input.js';
 import { leaseId } from '../../src/cmd/verbs/lease-verbs.js';
 import { main } from '../../tools/lab/processes/cluster.js';
-import { filled } from '../../tools/log/text.js';
 import { clientFor, startLab } from '../support/labs.js';
 import { testDir } from '../support/test-dir.js';
 

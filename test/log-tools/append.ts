@@ -1,9 +1,9 @@
-import type { LogRecord } from '../../src/data/records.js';
 import { ChainRecord } from '../../src/gen/keychaindb/v1/log.js';
 import { encodeBlock, payloadChecksum } from '../../src/log/block.js';
+import { RocksEngine } from '../../src/log/engine/rocks-engine.js';
 import type { EventLog } from '../../src/log/event-log.js';
 import { openLog } from '../../src/log/open-log.js';
-import { RocksEngine } from '../../src/log/rocks-engine.js';
+import type { LogRecord } from '../../src/model/operations/records.js';
 
 /** Opens the log of a stopped folder for writing. */
 export async function openForWriting(dir: string): Promise<EventLog> {

@@ -1,8 +1,8 @@
 import { cpSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
+import { RocksEngine } from '../../src/log/engine/rocks-engine.js';
 import type { LogBlock } from '../../src/log/event-log.js';
-import { RocksEngine } from '../../src/log/rocks-engine.js';
 import { SeededRandom } from '../../tools/lab/base/seeded-random.js';
 import { writeSampleLog } from '../../tools/lab/samples/sample-log.js';
 import { LogFolder } from '../../tools/log/folder.js';

@@ -4,16 +4,16 @@ import { join } from 'node:path';
 import { KeychainError } from '../../src/base/errors.js';
 import { recordBase } from '../../src/chain/store/base.js';
 import type { SnapshotRecord } from '../../src/gen/keychaindb/v1/log.js';
-import type { StorageEngine } from '../../src/log/engine.js';
-import { origin } from '../../src/log/event-log.js';
+import type { StorageEngine } from '../../src/log/engine/engine.js';
 import {
   parseVersionKey,
   rangeOfPrefix,
   sessionPrefix,
   versionPrefix,
-} from '../../src/log/keys.js';
+} from '../../src/log/engine/keys.js';
+import { RocksEngine } from '../../src/log/engine/rocks-engine.js';
+import { origin } from '../../src/log/event-log.js';
 import { openLog } from '../../src/log/open-log.js';
-import { RocksEngine } from '../../src/log/rocks-engine.js';
 import { KeptOutput } from '../../tools/lab/base/kept-output.js';
 import { bisect } from '../../tools/log/bisect.js';
 import { diff } from '../../tools/log/diff.js';

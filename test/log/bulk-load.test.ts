@@ -2,12 +2,12 @@ import { randomBytes } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { put } from '../../src/log/engine.js';
-import { metaKey, versionKey } from '../../src/log/keys.js';
-import { readManifest } from '../../src/log/manifest.js';
+import { put } from '../../src/log/engine/engine.js';
+import { metaKey, versionKey } from '../../src/log/engine/keys.js';
+import { readManifest } from '../../src/log/engine/manifest.js';
+import { RocksEngine } from '../../src/log/engine/rocks-engine.js';
 import { openLog } from '../../src/log/open-log.js';
-import { RocksEngine } from '../../src/log/rocks-engine.js';
-import { engines } from './native-engines.js';
+import { engines } from './engine/native-engines.js';
 import { key } from './support.js';
 
 const versionOf = (entry: number) => put(versionKey(entry, key('k'), false), randomBytes(100));

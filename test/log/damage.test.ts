@@ -3,15 +3,15 @@ import { cp, readdir, readFile, rm, stat, truncate, writeFile } from 'node:fs/pr
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t, { type Test } from 'tap';
-import type { StorageEngine } from '../../src/log/engine.js';
+import type { StorageEngine } from '../../src/log/engine/engine.js';
+import { blockKey, markerKey, metaKey, receiptKey } from '../../src/log/engine/keys.js';
+import { RocksEngine } from '../../src/log/engine/rocks-engine.js';
 import { type EventLog, type LogBlock, markersMax, origin } from '../../src/log/event-log.js';
 import { decodeHighWater } from '../../src/log/high-water.js';
-import { blockKey, markerKey, metaKey, receiptKey } from '../../src/log/keys.js';
 import { behindOf, type Damage, openLog } from '../../src/log/open-log.js';
-import { RocksEngine } from '../../src/log/rocks-engine.js';
 import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 import { refusal } from '../support/refusal.js';
-import { engines } from './native-engines.js';
+import { engines } from './engine/native-engines.js';
 import { all, block, blocks, ends, key, nameOf } from './support.js';
 
 async function open(engine: StorageEngine): Promise<EventLog> {
@@ -381,7 +381,7 @@ async function damageIn(dir: string): Promise<Damage | undefined> {
 
 /** Reads the store in a process of its own: RocksDB may end the process when it meets damage. */
 function readIn(dir: string): Promise<string> {
-  const program = fileURLToPath(new URL('./read-store.js', import.meta.url));
+  const program = fileURLToPath(new URL('./engine/read-store.js', import.meta.url));
   return new Promise((resolve) => {
     execFile(process.execPath, [program, dir], (error, stdout) => {
       resolve(error?.signal === 'SIGABRT' ? 'RocksDB ended the process' : stdout.trim());

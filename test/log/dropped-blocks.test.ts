@@ -1,7 +1,7 @@
 import t from 'tap';
 import type { EntryId } from '../../src/gen/keychaindb/v1/log.js';
+import { metaKey } from '../../src/log/engine/keys.js';
 import { BlocksDropped, type EventLog, origin } from '../../src/log/event-log.js';
-import { metaKey } from '../../src/log/keys.js';
 import { openLog } from '../../src/log/open-log.js';
 import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 import { SeededRandom } from '../../tools/lab/base/seeded-random.js';

@@ -4,14 +4,14 @@ import t from 'tap';
 import { AssertionError } from '../../src/base/assert.js';
 import { toHex } from '../../src/base/bytes.js';
 import type { EntryId } from '../../src/gen/keychaindb/v1/log.js';
-import type { StorageEngine, WriteOp } from '../../src/log/engine.js';
+import type { StorageEngine, WriteOp } from '../../src/log/engine/engine.js';
+import { blockKey, metaKey, versionKey } from '../../src/log/engine/keys.js';
 import {
   type DurableBatch,
   type EventLog,
   type LogBlock,
   origin,
 } from '../../src/log/event-log.js';
-import { blockKey, metaKey, versionKey } from '../../src/log/keys.js';
 import { openLog } from '../../src/log/open-log.js';
 import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 import { HeldEngine, turns } from './held-engine.js';

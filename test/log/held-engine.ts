@@ -5,7 +5,7 @@ import type {
   StorageEngine,
   StoredRecord,
   WriteOp,
-} from '../../src/log/engine.js';
+} from '../../src/log/engine/engine.js';
 import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 
 interface Held {

@@ -1,9 +1,9 @@
 import t from 'tap';
 import { KeychainError } from '../../src/base/errors.js';
-import type { Page, StoredRecord } from '../../src/log/engine.js';
-import { versionKey } from '../../src/log/keys.js';
+import type { Page, StoredRecord } from '../../src/log/engine/engine.js';
+import { versionKey } from '../../src/log/engine/keys.js';
+import { seal } from '../../src/log/engine/record.js';
 import { readVersions } from '../../src/log/read-versions.js';
-import { seal } from '../../src/log/record.js';
 import { key } from './support.js';
 
 /** 400 versions, in pages of ten. The value of each one is its key. */

@@ -2,10 +2,10 @@ import t from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
 import { Envelope } from '../../src/gen/keychaindb/v1/log.js';
 import { encodeBlock, payloadChecksum } from '../../src/log/block.js';
-import { put } from '../../src/log/engine.js';
-import { blockKey, blocksBetween, versionKey } from '../../src/log/keys.js';
-import { putSealed, seal } from '../../src/log/record.js';
-import { RocksEngine } from '../../src/log/rocks-engine.js';
+import { put } from '../../src/log/engine/engine.js';
+import { blockKey, blocksBetween, versionKey } from '../../src/log/engine/keys.js';
+import { putSealed, seal } from '../../src/log/engine/record.js';
+import { RocksEngine } from '../../src/log/engine/rocks-engine.js';
 import {
   decodeStoredBlock,
   encodeStoredBlock,

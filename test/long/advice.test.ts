@@ -8,7 +8,7 @@ import t, { type Test } from 'tap';
 import type { Problem, Step } from '../../src/api/status/problems.js';
 import type { StatusReport } from '../../src/api/status/report.js';
 import { MemberState } from '../../src/gen/keychaindb/v1/coordinator.js';
-import { RocksEngine } from '../../src/log/rocks-engine.js';
+import { RocksEngine } from '../../src/log/engine/rocks-engine.js';
 import { freeAddresses, freePorts } from '../../src/net/socket/free-ports.js';
 import { Lab, type LabOptions, main } from '../../tools/lab/processes/cluster.js';
 import { restoredLab } from '../../tools/lab/processes/restored.js';

@@ -6,7 +6,7 @@ import { setTimeout } from 'node:timers/promises';
 import t, { type Test } from 'tap';
 import { parse } from 'yaml';
 import type { KeychainClient } from '../../src/client/client.js';
-import { blobOptionsDefault } from '../../src/log/blob-engine.js';
+import { blobOptionsDefault } from '../../src/log/engine/blob-engine.js';
 import { Lab, servingIds } from '../../tools/lab/processes/cluster.js';
 import { Program } from '../../tools/lab/programs/program.js';
 import { Prometheus } from '../../tools/lab/programs/prometheus.js';

@@ -9,7 +9,7 @@ const skip = needs('unshare', 'mount').skip || (!mayMount && 'needs user namespa
 /** Fills an archive on a disk of 8 MiB. Returns the number of its files, each of 0.9 MiB, and the error. */
 function fill(cwd: string, dataDir: string): string {
   const script = `
-    const { openArchive } = await import('${import.meta.resolve('../../src/archive/open.js')}');
+    const { openArchive } = await import('${import.meta.resolve('../../src/copy/archive/open.js')}');
     const archive = await openArchive({ archive: 'disk/archive', dataDir: '${dataDir}' });
     try {
       for (let n = 0; n < 20; n += 1)

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import t from 'tap';
-import { listTimelines } from '../../src/archive/locate.js';
-import { openArchive } from '../../src/archive/open.js';
+import { listTimelines } from '../../src/copy/archive/locate.js';
+import { openArchive } from '../../src/copy/archive/open.js';
 import {
   archived,
   planArchived,

@@ -1,8 +1,8 @@
 import t from 'tap';
 import { KeychainError } from '../../src/base/errors.js';
-import { metaKey } from '../../src/log/keys.js';
+import { metaKey } from '../../src/log/engine/keys.js';
 import { isVoter } from '../../src/raft/group.js';
-import { removeServer } from '../../src/retry/remove-server.js';
+import { removeServer } from '../../src/rpc/retry/remove-server.js';
 import type { Machine } from '../../tools/lab/sim/machine.js';
 import { Script } from '../../tools/lab/sim/script.js';
 

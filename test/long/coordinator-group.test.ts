@@ -7,7 +7,7 @@ import { systemClock } from '../../src/base/clock.js';
 import { KeychainError, type Reason } from '../../src/base/errors.js';
 import { clusterVerbs } from '../../src/client/cluster-verbs.js';
 import { freeAddresses } from '../../src/net/socket/free-ports.js';
-import type { ClusterVerbs } from '../../src/retry/cluster-verbs.js';
+import type { ClusterVerbs } from '../../src/rpc/retry/cluster-verbs.js';
 import { until } from '../../tools/lab/base/until.js';
 import {
   type Lab,

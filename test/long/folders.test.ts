@@ -3,7 +3,7 @@ import { chmod, mkdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
 import type { Problem } from '../../src/api/status/problems.js';
-import { RocksEngine } from '../../src/log/rocks-engine.js';
+import { RocksEngine } from '../../src/log/engine/rocks-engine.js';
 import type { Lab } from '../../tools/lab/processes/cluster.js';
 import { newestRecordOf } from '../log-tools/support.js';
 import { startLab } from '../support/labs.js';

@@ -9,7 +9,7 @@ export interface Group {
 
 export const groups: Readonly<Record<string, Group>> = {
   archive: {
-    paths: ['src/archive', 'src/backup', 'src/undo', 'tools/lab/archive'],
+    paths: ['src/copy/archive', 'src/copy/backup', 'src/copy/undo', 'tools/lab/archive'],
     files: ['archive', 'archive-disk', 'archive-lives', 'archive-s3', 'archive-kubernetes'],
   },
   operating: {
@@ -34,8 +34,8 @@ export const groups: Readonly<Record<string, Group>> = {
       'src/chain',
       'src/coordinator',
       'src/raft',
-      'src/flow',
-      'src/wire',
+      'src/log/loop',
+      'src/rpc/streams',
       'tools/lab/chaos',
       'tools/lab/days',
     ],
@@ -72,14 +72,14 @@ export const groups: Readonly<Record<string, Group>> = {
     paths: [
       'src/client',
       'src/api',
-      'src/data',
+      'src/model/operations',
       'src/proxy',
-      'src/retry',
-      'src/locks',
+      'src/rpc/retry',
+      'src/model/locks',
       'src/chain/watches',
       'tools/lab/clients',
       'tools/lab/fuzz',
-      'src/testing',
+      'src/client/testing',
       'examples/service',
     ],
     files: [
@@ -98,10 +98,10 @@ export const groups: Readonly<Record<string, Group>> = {
   },
   etcd: {
     paths: [
-      'src/etcd',
-      'src/import',
-      'src/auth',
-      'src/login',
+      'src/api/etcd',
+      'src/copy/import',
+      'src/model/auth',
+      'src/proxy/login',
       'src/cmd/flags',
       'tools/lab/etcd-api',
     ],
@@ -116,9 +116,9 @@ export const groups: Readonly<Record<string, Group>> = {
   },
   move: {
     paths: [
-      'src/move',
-      'src/import',
-      'src/data/standby',
+      'src/copy/move',
+      'src/copy/import',
+      'src/model/operations/standby',
       'tools/lab/move',
       'docs/moving-from-etcd.md',
     ],
@@ -137,7 +137,7 @@ export const groups: Readonly<Record<string, Group>> = {
   },
   kubernetes: {
     paths: [
-      'src/etcd',
+      'src/api/etcd',
       'packaging/helm',
       'packaging/kubernetes',
       'tools/lab/kubelet',

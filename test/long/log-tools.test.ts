@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import t from 'tap';
-import { blockKey } from '../../src/log/keys.js';
+import { blockKey } from '../../src/log/engine/keys.js';
 import { main } from '../../tools/lab/processes/cluster.js';
 import { Load } from '../../tools/lab/processes/load.js';
 import { writeSampleLog } from '../../tools/lab/samples/sample-log.js';

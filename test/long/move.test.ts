@@ -7,7 +7,7 @@ import { pipeline } from 'node:stream';
 import t, { type Test } from 'tap';
 import { addressOf } from '../../src/base/address.js';
 import { systemClock } from '../../src/base/clock.js';
-import { EtcdSource } from '../../src/import/etcd-source.js';
+import { EtcdSource } from '../../src/copy/import/etcd-source.js';
 import { until } from '../../tools/lab/base/until.js';
 import { EtcdClient, type Fields } from '../../tools/lab/etcd-api/client.js';
 import { logIn, saveSnapshot, succeed } from '../../tools/lab/etcd-api/snapshots.js';

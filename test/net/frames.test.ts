@@ -18,7 +18,7 @@ import {
 import { EncodedMessage, stream } from '../../src/rpc/method.js';
 import { RequestMemory } from '../../src/rpc/request-memory.js';
 import { ResponseMemory } from '../../src/rpc/response-budget.js';
-import type { Channel } from '../../src/wire/channel.js';
+import type { Channel } from '../../src/rpc/streams/channel.js';
 import { guardParts, listenWith } from '../../tools/lab/base/listener.js';
 import { ManualClock } from '../support/manual-clock.js';
 

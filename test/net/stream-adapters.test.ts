@@ -17,9 +17,9 @@ import {
   type Channel,
   type ChannelHandler,
   channelQueueMax,
-} from '../../src/wire/channel.js';
-import { Keepalive } from '../../src/wire/keepalive.js';
-import { pings } from '../../src/wire/pings.js';
+} from '../../src/rpc/streams/channel.js';
+import { Keepalive } from '../../src/rpc/streams/keepalive.js';
+import { pings } from '../../src/rpc/streams/pings.js';
 import { listenWith } from '../../tools/lab/base/listener.js';
 import { Relay } from '../../tools/lab/processes/relay.js';
 

@@ -1,8 +1,8 @@
 import t from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
-import { askedOf } from '../../src/data/lookup.js';
 import { KVService } from '../../src/gen/etcdserverpb/kv.js';
 import { Operation, RangeRequest } from '../../src/gen/keychaindb/v1/kv.js';
+import { askedOf } from '../../src/model/operations/lookup.js';
 import { ClientMeter, type SlowRequest } from '../../src/proxy/client-meter.js';
 import { type Connection, PlainCall } from '../../src/rpc/call.js';
 import { type UnaryMethod, unary } from '../../src/rpc/method.js';

@@ -16,8 +16,8 @@ import {
   type ProxyInput,
   type ProxyState,
 } from '../../src/proxy/routing/state.js';
-import { laneSpanMax, lanesMax } from '../../src/retry/request-ids.js';
-import { meanings } from '../../src/retry/retry.js';
+import { laneSpanMax, lanesMax } from '../../src/rpc/retry/request-ids.js';
+import { meanings } from '../../src/rpc/retry/retry.js';
 import {
   getOf,
   gotResult,

@@ -1,7 +1,5 @@
 import t from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
-import { askedOf } from '../../src/data/lookup.js';
-import type { Asked } from '../../src/data/operation.js';
 import {
   GetRequest,
   GetResponse,
@@ -11,6 +9,8 @@ import {
   RangeResponse,
   TxnRequest,
 } from '../../src/gen/keychaindb/v1/kv.js';
+import { askedOf } from '../../src/model/operations/lookup.js';
+import type { Asked } from '../../src/model/operations/operation.js';
 import { AdmissionWindow, periodMs, queuedMsMax } from '../../src/proxy/admission-window.js';
 import { FairQueue } from '../../src/proxy/fair-queue.js';
 import { ManualClock, settled } from '../support/manual-clock.js';

@@ -1,6 +1,6 @@
 import t from 'tap';
-import { Loop } from '../../src/flow/loop.js';
 import type { Operation, OperationResult } from '../../src/gen/keychaindb/v1/kv.js';
+import { Loop } from '../../src/log/loop/loop.js';
 import { step } from '../../src/proxy/routing/core.js';
 import {
   initialState,
@@ -14,9 +14,14 @@ import {
   type ProxyTelemetry,
   ProxyTracing,
 } from '../../src/proxy/tracing.js';
+import {
+  contextOf,
+  isSampled,
+  parentIdOf,
+  traceIdOf,
+} from '../../src/rpc/streams/trace-context.js';
 import { RequestMeter } from '../../src/telemetry/request-meter.js';
 import { type Span, SpanKind, spanOf } from '../../src/telemetry/span.js';
-import { contextOf, isSampled, parentIdOf, traceIdOf } from '../../src/wire/trace-context.js';
 import { getOf, putOf, putResult, refusedResult } from '../support/operations.js';
 import { viewOf } from '../support/views.js';
 

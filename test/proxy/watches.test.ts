@@ -13,8 +13,8 @@ import {
 } from '../../src/gen/keychaindb/v1/kv.js';
 import { gatheredBytesMax, gatheringMax, gatherMs } from '../../src/proxy/gathered-changes.js';
 import { ProxyWatches, type WatchesOptions } from '../../src/proxy/watches.js';
-import { beatsPerSilence } from '../../src/wire/keepalive.js';
-import { toOperationError } from '../../src/wire/operation-error.js';
+import { beatsPerSilence } from '../../src/rpc/streams/keepalive.js';
+import { toOperationError } from '../../src/rpc/streams/operation-error.js';
 import { FakeChannel, FakeDialer } from '../support/fake-channel.js';
 import { ManualClock, settled } from '../support/manual-clock.js';
 import { timing } from '../support/pure-cluster.js';

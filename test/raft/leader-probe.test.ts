@@ -1,6 +1,6 @@
 import t from 'tap';
 import { probeLeader } from '../../src/raft/peer-links.js';
-import type { ProbeAnswer } from '../../src/wire/probe.js';
+import type { ProbeAnswer } from '../../src/rpc/streams/probe.js';
 import { ManualClock } from '../support/manual-clock.js';
 
 t.test('the kernel is asked until it refuses, or the leader is heard again', async (t) => {

@@ -1,5 +1,5 @@
 import t from 'tap';
-import type { Transaction } from '../../src/data/transaction.js';
+import type { Transaction } from '../../src/model/operations/transaction.js';
 import { checkRevisions, type Rule } from '../../tools/lab/revisions/check.js';
 import type { LogEntry } from '../../tools/lab/revisions/log-entry.js';
 import {

@@ -6,7 +6,7 @@ import type {
   SessionResponse,
 } from '../../src/gen/keychaindb/v1/kv.js';
 import { nodePolicy, OperationStream } from '../../src/rpc/operation-stream.js';
-import type { Channel } from '../../src/wire/channel.js';
+import type { Channel } from '../../src/rpc/streams/channel.js';
 import { Turns } from '../support/turns.js';
 import { viewOf } from '../support/views.js';
 

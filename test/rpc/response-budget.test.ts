@@ -3,8 +3,8 @@ import t from 'tap';
 import type { KeychainError } from '../../src/base/errors.js';
 import { memoryBounds } from '../../src/base/memory-bounds.js';
 import { collect } from '../../src/cmd/v8/heap.js';
-import { askedOf } from '../../src/data/lookup.js';
 import type { OperationResult } from '../../src/gen/keychaindb/v1/kv.js';
+import { askedOf } from '../../src/model/operations/lookup.js';
 import { PlainCall } from '../../src/rpc/call.js';
 import type { Peer } from '../../src/rpc/identity.js';
 import { type Executor, executeWithin } from '../../src/rpc/operations.js';
@@ -15,7 +15,7 @@ import {
   type ResponseKind,
   ResponseMemory,
 } from '../../src/rpc/response-budget.js';
-import { errorResult } from '../../src/wire/operation-error.js';
+import { errorResult } from '../../src/rpc/streams/operation-error.js';
 import { ManualClock, settled } from '../support/manual-clock.js';
 import { getOf } from '../support/operations.js';
 

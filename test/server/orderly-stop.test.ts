@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import t from 'tap';
 import { KVService } from '../../src/gen/keychaindb/v1/kv.js';
-import { ArchivedCluster } from '../archive/archived-cluster.js';
+import { ArchivedCluster } from '../copy/archive/archived-cluster.js';
 
 t.test('a server that is told to stop finishes the writes that it has taken', async (t) => {
   const it = await ArchivedCluster.start();

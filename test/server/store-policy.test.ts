@@ -6,7 +6,7 @@ import {
   NodeVitals,
   StoreHealth,
 } from '../../src/gen/keychaindb/v1/coordinator.js';
-import type { QuarantinedCopy } from '../../src/log/set-aside.js';
+import type { QuarantinedCopy } from '../../src/log/directory/set-aside.js';
 import {
   copiesMax,
   type FaultyStore,

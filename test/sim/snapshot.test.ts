@@ -5,15 +5,15 @@ import { logBoundsDefault } from '../../src/chain/protocol/limits.js';
 import type { NodeHandle } from '../../src/chain/runtime.js';
 import { incompleteKey } from '../../src/chain/store/base.js';
 import type { CompactionOptions } from '../../src/chain/store/compaction.js';
-import { txnRequestOf } from '../../src/data/transaction.js';
 import { MemberState } from '../../src/gen/keychaindb/v1/coordinator.js';
 import {
   type Operation,
   type OperationResult,
   RangeRequest,
 } from '../../src/gen/keychaindb/v1/kv.js';
-import { readIdentity } from '../../src/log/data-folder.js';
-import { metaKey } from '../../src/log/keys.js';
+import { readIdentity } from '../../src/log/directory/data-folder.js';
+import { metaKey } from '../../src/log/engine/keys.js';
+import { txnRequestOf } from '../../src/model/operations/transaction.js';
 import { SeededRandom } from '../../tools/lab/base/seeded-random.js';
 import { SimCluster } from '../../tools/lab/sim/cluster.js';
 import type { Place } from '../../tools/lab/sim/machine.js';

@@ -1,6 +1,6 @@
 import { KeyValue } from '../../src/gen/mvccpb/kv.js';
-import { seal, unseal } from '../../src/log/record.js';
-import { openEngine } from '../../src/log/rocks-engine.js';
+import { seal, unseal } from '../../src/log/engine/record.js';
+import { openEngine } from '../../src/log/engine/rocks-engine.js';
 import { newestRecordOf } from '../log-tools/support.js';
 
 export type Change = (record: Uint8Array, stored: Uint8Array) => Uint8Array;

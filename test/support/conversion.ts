@@ -4,10 +4,10 @@ import { rememberLedger } from '../../src/chain/store/node-store.js';
 import { openStore } from '../../src/chain/store/open-store.js';
 import { BaseTally, hashStored } from '../../src/chain/store/state-hash.js';
 import { VersionStore } from '../../src/chain/store/version-store.js';
-import { DataFolder, readIdentity } from '../../src/log/data-folder.js';
+import { DataFolder, readIdentity } from '../../src/log/directory/data-folder.js';
+import { unseal } from '../../src/log/engine/record.js';
+import { RocksEngine } from '../../src/log/engine/rocks-engine.js';
 import type { EventLog } from '../../src/log/event-log.js';
-import { unseal } from '../../src/log/record.js';
-import { RocksEngine } from '../../src/log/rocks-engine.js';
 import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 import { replay } from '../../tools/lab/chain/replay.js';
 

@@ -3,7 +3,7 @@ import {
   type ChannelHandler,
   channelQueueMax,
   type Dialer,
-} from '../../src/wire/channel.js';
+} from '../../src/rpc/streams/channel.js';
 
 /** One end of a channel; the test is the other end. */
 export class FakeChannel<Out, In> implements Channel<Out> {

@@ -1,8 +1,8 @@
 import { Metadata, type ServerDuplexStream, type StatusObject } from '@grpc/grpc-js';
 import { KeychainError } from '../../src/base/errors.js';
 import { errorHeaders } from '../../src/net/grpc/errors.js';
-import type { Acceptor } from '../../src/wire/channel.js';
-import { StreamChannel } from '../../src/wire/stream-channel.js';
+import type { Acceptor } from '../../src/rpc/streams/channel.js';
+import { StreamChannel } from '../../src/rpc/streams/stream-channel.js';
 
 /* Our handlers on a server of grpc-js, which stands for a former release, or is the reference for our own server. */
 

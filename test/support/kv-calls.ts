@@ -1,11 +1,11 @@
 import type { handleUnaryCall, ServerUnaryCall, sendUnaryData } from '@grpc/grpc-js';
-import { askedOf, unaryCalls } from '../../src/data/lookup.js';
-import type { Answer, Asked, Verb } from '../../src/data/operation.js';
 import type { KVServer, KVService } from '../../src/gen/keychaindb/v1/kv.js';
+import { askedOf, unaryCalls } from '../../src/model/operations/lookup.js';
+import type { Answer, Asked, Verb } from '../../src/model/operations/operation.js';
 import { metadataOf } from '../../src/net/dial/grpc-call.js';
 import { traceAskedHeader, traceIdHeader } from '../../src/rpc/guard.js';
 import { type Executor, failureOf } from '../../src/rpc/operations.js';
-import { parseTraceparent, traceIdOf } from '../../src/wire/trace-context.js';
+import { parseTraceparent, traceIdOf } from '../../src/rpc/streams/trace-context.js';
 import { toServiceError } from './grpc-js.js';
 
 /** The unary methods of KV. */

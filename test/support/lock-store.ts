@@ -1,9 +1,14 @@
 import { noBytes } from '../../src/base/bytes.js';
 import { KeychainError } from '../../src/base/errors.js';
-import { noSuchLease } from '../../src/data/lease.js';
-import type { Transaction, TxnStep } from '../../src/data/transaction.js';
 import { KeyChange, TxnResult } from '../../src/gen/keychaindb/v1/kv.js';
-import type { KeysToRead, KeysToWatch, LockStore, SessionLeases } from '../../src/locks/store.js';
+import type {
+  KeysToRead,
+  KeysToWatch,
+  LockStore,
+  SessionLeases,
+} from '../../src/model/locks/store.js';
+import { noSuchLease } from '../../src/model/operations/lease.js';
+import type { Transaction, TxnStep } from '../../src/model/operations/transaction.js';
 import type { ManualClock } from './manual-clock.js';
 
 const text = (bytes: string | Uint8Array): string => Buffer.from(bytes as string).toString();

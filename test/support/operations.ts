@@ -1,6 +1,6 @@
 import { noBytes } from '../../src/base/bytes.js';
-import { keysOf, revisionIn } from '../../src/data/lookup.js';
 import type { Operation, OperationResult } from '../../src/gen/keychaindb/v1/kv.js';
+import { keysOf, revisionIn } from '../../src/model/operations/lookup.js';
 
 const bytes = (text: string): Uint8Array => new Uint8Array(Buffer.from(text));
 

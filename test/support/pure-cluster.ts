@@ -1,6 +1,3 @@
-import type { Claim } from '../../src/auth/claim.js';
-import { type Needs, toKey } from '../../src/auth/need.js';
-import type { Ticket } from '../../src/auth/token.js';
 import { promiseMs } from '../../src/base/timing.js';
 import type { LogBounds } from '../../src/chain/ledger/log-range.js';
 import { comparePaceDefault } from '../../src/chain/protocol/comparison.js';
@@ -9,11 +6,14 @@ import type { ChainInput } from '../../src/chain/protocol/inputs.js';
 import { logBoundsDefault } from '../../src/chain/protocol/limits.js';
 import type { ReadRequest, WriteRequest } from '../../src/chain/protocol/messages.js';
 import { startState } from '../../src/chain/protocol/start.js';
-import { needsOf } from '../../src/data/lookup.js';
-import type { AskedWrite } from '../../src/data/operation.js';
 import type { View } from '../../src/gen/keychaindb/v1/coordinator.js';
 import type { LeaseStatus } from '../../src/gen/keychaindb/v1/kv.js';
 import type { RequestId } from '../../src/gen/keychaindb/v1/log.js';
+import type { Claim } from '../../src/model/auth/claim.js';
+import { type Needs, toKey } from '../../src/model/auth/need.js';
+import type { Ticket } from '../../src/model/auth/token.js';
+import { needsOf } from '../../src/model/operations/lookup.js';
+import type { AskedWrite } from '../../src/model/operations/operation.js';
 import { checkNode } from '../../tools/lab/chain/invariants.js';
 import {
   type Answer,

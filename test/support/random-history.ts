@@ -1,5 +1,3 @@
-import { decideChange, recordOf } from '../../src/auth/change.js';
-import { afterChange, noUsers } from '../../src/auth/users.js';
 import { noBytes } from '../../src/base/bytes.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { emptyLedger } from '../../src/chain/ledger/fold.js';
@@ -11,8 +9,10 @@ import {
 } from '../../src/gen/keychaindb/v1/log.js';
 import { encodeBlock, payloadChecksum } from '../../src/log/block.js';
 import type { LogBlock } from '../../src/log/event-log.js';
+import { decideChange, recordOf } from '../../src/model/auth/change.js';
+import { afterChange, noUsers } from '../../src/model/auth/users.js';
 import type { SeededRandom } from '../../tools/lab/base/seeded-random.js';
-import { addRole, addUser, type Change, grantRole } from '../auth/support.js';
+import { addRole, addUser, type Change, grantRole } from '../model/auth/support.js';
 
 /** Random puts and deletes of a few keys, some of which belong to leases, in small blocks. */
 export function history(random: SeededRandom, count: number): readonly LogBlock[] {

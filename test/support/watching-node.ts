@@ -1,6 +1,4 @@
 import t from 'tap';
-import { Tickets } from '../../src/auth/tickets.js';
-import { tokenTtlMsDefault } from '../../src/auth/token.js';
 import { noBytes } from '../../src/base/bytes.js';
 import { commitThrough, cutSuffix, stageBlock } from '../../src/chain/ledger/fold.js';
 import type { Ledger } from '../../src/chain/ledger/ledger.js';
@@ -10,11 +8,6 @@ import { CommitChanges } from '../../src/chain/store/node-log.js';
 import { versionRecordsOf } from '../../src/chain/store/version-record.js';
 import { VersionStore } from '../../src/chain/store/version-store.js';
 import { Watches } from '../../src/chain/watches/watches.js';
-import type { KeyValue } from '../../src/data/key-value.js';
-import { deletion, put } from '../../src/data/put.js';
-import { type LogRecord, revisionAfter } from '../../src/data/records.js';
-import { txnRequestOf } from '../../src/data/transaction.js';
-import { txn } from '../../src/data/txn.js';
 import {
   type KeyChange,
   type WatchRequest,
@@ -24,6 +17,13 @@ import {
 import { ChainRecord, type Envelope } from '../../src/gen/keychaindb/v1/log.js';
 import { encodeBlock, payloadChecksum } from '../../src/log/block.js';
 import { openLog } from '../../src/log/open-log.js';
+import { Tickets } from '../../src/model/auth/tickets.js';
+import { tokenTtlMsDefault } from '../../src/model/auth/token.js';
+import type { KeyValue } from '../../src/model/operations/key-value.js';
+import { deletion, put } from '../../src/model/operations/put.js';
+import { type LogRecord, revisionAfter } from '../../src/model/operations/records.js';
+import { txnRequestOf } from '../../src/model/operations/transaction.js';
+import { txn } from '../../src/model/operations/txn.js';
 import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 import { keysOfMap } from '../../tools/lab/chain/keys-of-map.js';
 import { identityOf } from '../../tools/lab/chain/pure-node.js';

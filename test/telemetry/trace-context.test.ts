@@ -1,14 +1,6 @@
 import fc from 'fast-check';
 import t from 'tap';
 import {
-  childContext,
-  spanIdOf,
-  traceIdNamed,
-  writeNamed,
-  writeTraceId,
-} from '../../src/telemetry/span-ids.js';
-import { textOf } from '../../src/telemetry/write-spans.js';
-import {
   contextOf,
   forced,
   formatTraceparent,
@@ -17,7 +9,15 @@ import {
   parseTraceId,
   parseTraceparent,
   traceIdOf,
-} from '../../src/wire/trace-context.js';
+} from '../../src/rpc/streams/trace-context.js';
+import {
+  childContext,
+  spanIdOf,
+  traceIdNamed,
+  writeNamed,
+  writeTraceId,
+} from '../../src/telemetry/span-ids.js';
+import { textOf } from '../../src/telemetry/write-spans.js';
 
 const trace = '0af7651916cd43dd8448eb211c80319c';
 const span = 'b7ad6b7169203331';

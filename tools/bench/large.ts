@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { storeBytes } from '../../src/log/disk-space.js';
+import { storeBytes } from '../../src/log/engine/disk-space.js';
 import { until } from '../lab/base/until.js';
 import { type Lab, type LabProcess, main } from '../lab/processes/cluster.js';
 import type { Product } from '../lab/processes/command-lines.js';

@@ -3,7 +3,11 @@ import ts from 'typescript';
 import { code, page, prose } from './markdown.js';
 
 /** The files that declare what users of the client call and pass. */
-const sources = ['client/keychain-client.ts', 'locks/lock-client.ts', 'data/transaction.ts'];
+const sources = [
+  'client/keychain-client.ts',
+  'model/locks/lock-client.ts',
+  'model/operations/transaction.ts',
+];
 
 export function clientPage(): string {
   const statements = sources.flatMap(statementsOf);

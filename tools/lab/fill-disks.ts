@@ -10,7 +10,7 @@ import { appendFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'no
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { storeBytes } from '../../src/log/disk-space.js';
+import { storeBytes } from '../../src/log/engine/disk-space.js';
 import { until } from './base/until.js';
 import { Lab, type LabProcess } from './processes/cluster.js';
 import { pause } from './processes/faults.js';

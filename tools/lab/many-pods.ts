@@ -13,13 +13,13 @@ import { finished } from 'node:stream/promises';
 import { parseArgs } from 'node:util';
 import { noBytes } from '../../src/base/bytes.js';
 import { systemClock } from '../../src/base/clock.js';
+import { EtcdConnection } from '../../src/copy/import/etcd-connection.js';
 import {
   KVService,
   PutRequest,
   RangeRequest,
   type RequestOp,
 } from '../../src/gen/etcdserverpb/kv.js';
-import { EtcdConnection } from '../../src/import/etcd-connection.js';
 import { Lab, type ServersOptions } from './processes/cluster.js';
 import { filesOf, type Product, type TlsFiles } from './processes/command-lines.js';
 import { residentMb } from './processes/usage.js';

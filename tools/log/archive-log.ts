@@ -1,29 +1,29 @@
-import type { Segment, Snapshot } from '../../src/archive/layout.js';
+import { assert } from '../../src/base/assert.js';
+import { noBytes, toMapKey } from '../../src/base/bytes.js';
+import { isDamage, KeychainError } from '../../src/base/errors.js';
+import type { Replay } from '../../src/chain/store/replay.js';
+import { objectRecordOf } from '../../src/chain/store/version-record.js';
+import type { Segment, Snapshot } from '../../src/copy/archive/layout.js';
 import {
   endOf,
   listTimelines,
   locate,
   onlyTimeline,
   timelinesNamed,
-} from '../../src/archive/locate.js';
-import { openArchive } from '../../src/archive/open.js';
-import { readSegment, SegmentChain } from '../../src/archive/segments.js';
-import { readSnapshotLink, readSnapshotParts } from '../../src/archive/snapshots.js';
-import type { Timeline } from '../../src/archive/timeline.js';
-import { type Leased, leaseRecords } from '../../src/backup/restored-node.js';
-import { assert } from '../../src/base/assert.js';
-import { noBytes, toMapKey } from '../../src/base/bytes.js';
-import { isDamage, KeychainError } from '../../src/base/errors.js';
-import type { Replay } from '../../src/chain/store/replay.js';
-import { objectRecordOf } from '../../src/chain/store/version-record.js';
+} from '../../src/copy/archive/locate.js';
+import { openArchive } from '../../src/copy/archive/open.js';
+import { readSegment, SegmentChain } from '../../src/copy/archive/segments.js';
+import { readSnapshotLink, readSnapshotParts } from '../../src/copy/archive/snapshots.js';
+import type { Timeline } from '../../src/copy/archive/timeline.js';
+import { type Leased, leaseRecords } from '../../src/copy/backup/restored-node.js';
 import { AuthState } from '../../src/gen/keychaindb/v1/auth.js';
 import {
   type EntryId,
   SnapshotBase,
   type SnapshotRecord,
 } from '../../src/gen/keychaindb/v1/log.js';
+import { usersKey } from '../../src/log/engine/keys.js';
 import type { LogBlock } from '../../src/log/event-log.js';
-import { usersKey } from '../../src/log/keys.js';
 import type { FilterFlags } from './filter.js';
 import type { LogDamage, LogSource } from './folder.js';
 

@@ -2,16 +2,16 @@ import { equalBytes, toMapKey } from '../../src/base/bytes.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { exitCodes } from '../../src/base/exit-codes.js';
 import { compareKeys } from '../../src/base/key-order.js';
+import { shown } from '../../src/base/output-text.js';
 import { objectDigest } from '../../src/chain/store/state-hash.js';
-import { isIn, type NameRange } from '../../src/data/key-range.js';
-import type { KeyValue } from '../../src/data/key-value.js';
 import type { Envelope } from '../../src/gen/keychaindb/v1/log.js';
-import type { FolderKind } from '../../src/log/data-folder.js';
+import type { FolderKind } from '../../src/log/directory/data-folder.js';
+import { isIn, type NameRange } from '../../src/model/operations/key-range.js';
+import type { KeyValue } from '../../src/model/operations/key-value.js';
 import { entryHeader, entryObject, entryRow, partsOf, requestText, viewOf } from './entry.js';
 import { describeDamage, type LogDamage, LogFolder } from './folder.js';
 import { counted, type Progress, some } from './progress.js';
 import { watermarkOf } from './replay.js';
-import { shown } from './text.js';
 import type { LogIo } from './verb.js';
 
 export interface DiffFlags {

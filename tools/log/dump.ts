@@ -1,6 +1,6 @@
 import { constants, setPriority } from 'node:os';
-import { isArchive } from '../../src/archive/open.js';
 import { exitCodes } from '../../src/base/exit-codes.js';
+import { isArchive } from '../../src/copy/archive/open.js';
 import type { LogBlock } from '../../src/log/event-log.js';
 import { ArchiveLog, type ArchiveLogFlags } from './archive-log.js';
 import { entryHeader, entryJson, entryRow, viewOf } from './entry.js';

@@ -1,9 +1,18 @@
-import { jsonOf } from '../../src/backup/key-line.js';
 import { toHex } from '../../src/base/bytes.js';
 import { KeychainError } from '../../src/base/errors.js';
+import { filled, shown, timeOf } from '../../src/base/output-text.js';
 import { revisionOf } from '../../src/chain/ledger/fold.js';
 import { wallOf } from '../../src/chain/ledger/log-time.js';
-import { type NameRange, namesOf } from '../../src/data/key-range.js';
+import { jsonOf } from '../../src/copy/backup/key-line.js';
+import { type Member, RegistryCommand } from '../../src/gen/keychaindb/v1/coordinator.js';
+import {
+  ChainRecord,
+  type Envelope,
+  RaftGroup,
+  type RequestId,
+} from '../../src/gen/keychaindb/v1/log.js';
+import type { FolderKind } from '../../src/log/directory/data-folder.js';
+import { type NameRange, namesOf } from '../../src/model/operations/key-range.js';
 import {
   deletedRangesOf,
   detailsOf,
@@ -12,17 +21,8 @@ import {
   writeDetails,
   writesOf,
   writeType,
-} from '../../src/data/records.js';
-import { type Member, RegistryCommand } from '../../src/gen/keychaindb/v1/coordinator.js';
-import {
-  ChainRecord,
-  type Envelope,
-  RaftGroup,
-  type RequestId,
-} from '../../src/gen/keychaindb/v1/log.js';
-import type { FolderKind } from '../../src/log/data-folder.js';
-import { traceIdOf } from '../../src/wire/trace-context.js';
-import { filled, shown, timeOf } from './text.js';
+} from '../../src/model/operations/records.js';
+import { traceIdOf } from '../../src/rpc/streams/trace-context.js';
 
 /** The content of an entry, for people and filters. */
 export interface EntryView {

@@ -1,10 +1,16 @@
 import { equalBytes, noBytes, toHex, toMapKey } from '../../src/base/bytes.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { wallOf } from '../../src/chain/ledger/log-time.js';
-import { endOf, isIn, type NameRange, namesOf, overlaps } from '../../src/data/key-range.js';
 import type { Envelope } from '../../src/gen/keychaindb/v1/log.js';
-import type { FolderKind } from '../../src/log/data-folder.js';
-import { traceIdOf } from '../../src/wire/trace-context.js';
+import type { FolderKind } from '../../src/log/directory/data-folder.js';
+import {
+  endOf,
+  isIn,
+  type NameRange,
+  namesOf,
+  overlaps,
+} from '../../src/model/operations/key-range.js';
+import { traceIdOf } from '../../src/rpc/streams/trace-context.js';
 import { type EntryView, partsOf, typesOf } from './entry.js';
 
 /** Conditions for the wanted entries; an absent field is no condition. */

@@ -1,6 +1,5 @@
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { isArchive } from '../../src/archive/open.js';
 import { fromMapKey, toHex } from '../../src/base/bytes.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { readBase } from '../../src/chain/store/base.js';
@@ -12,13 +11,11 @@ import {
   decodeVersion,
   objectIn,
 } from '../../src/chain/store/version-record.js';
-import { isIn } from '../../src/data/key-range.js';
-import type { KeyValue } from '../../src/data/key-value.js';
+import { isArchive } from '../../src/copy/archive/open.js';
 import type { EntryId, SnapshotBase } from '../../src/gen/keychaindb/v1/log.js';
-import { type Identity, readIdentity, refuseNewer } from '../../src/log/data-folder.js';
-import type { StorageEngine, StoredRecord } from '../../src/log/engine.js';
-import { type LogBlock, origin } from '../../src/log/event-log.js';
-import { decodeHighWater, type SyncedThrough } from '../../src/log/high-water.js';
+import { type Identity, readIdentity, refuseNewer } from '../../src/log/directory/data-folder.js';
+import { type QuarantineRecord, readQuarantineRecord } from '../../src/log/directory/set-aside.js';
+import type { StorageEngine, StoredRecord } from '../../src/log/engine/engine.js';
 import {
   blockKey,
   blockPrefix,
@@ -28,7 +25,11 @@ import {
   parseVersionKey,
   versionKey,
   versionsBetween,
-} from '../../src/log/keys.js';
+} from '../../src/log/engine/keys.js';
+import { getChecked, nameOf, unseal } from '../../src/log/engine/record.js';
+import { openEngine } from '../../src/log/engine/rocks-engine.js';
+import { type LogBlock, origin } from '../../src/log/event-log.js';
+import { decodeHighWater, type SyncedThrough } from '../../src/log/high-water.js';
 import {
   behindOf,
   checkMarkers,
@@ -38,10 +39,9 @@ import {
   readReceipts,
   refuseLostBatch,
 } from '../../src/log/open-log.js';
-import { getChecked, nameOf, unseal } from '../../src/log/record.js';
-import { openEngine } from '../../src/log/rocks-engine.js';
-import { type QuarantineRecord, readQuarantineRecord } from '../../src/log/set-aside.js';
 import { decodeStoredBlock } from '../../src/log/stored-block.js';
+import { isIn } from '../../src/model/operations/key-range.js';
+import type { KeyValue } from '../../src/model/operations/key-value.js';
 
 /** A damaged record of the log, or missing entries. */
 export interface LogDamage {

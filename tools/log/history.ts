@@ -1,14 +1,14 @@
-import { isArchive } from '../../src/archive/open.js';
 import { equalBytes, toHex } from '../../src/base/bytes.js';
 import { exitCodes } from '../../src/base/exit-codes.js';
+import { filled, shown, timeOf } from '../../src/base/output-text.js';
 import { wallOf } from '../../src/chain/ledger/log-time.js';
-import type { FolderKind } from '../../src/log/data-folder.js';
-import { traceIdOf } from '../../src/wire/trace-context.js';
+import { isArchive } from '../../src/copy/archive/open.js';
+import type { FolderKind } from '../../src/log/directory/data-folder.js';
+import { traceIdOf } from '../../src/rpc/streams/trace-context.js';
 import { ArchiveLog, type ArchiveLogFlags } from './archive-log.js';
 import { type EntryView, entryJson, partsOf, viewOf, whatOf } from './entry.js';
 import { type FilterFlags, filterOf } from './filter.js';
 import { describeDamage, LogFolder } from './folder.js';
-import { filled, shown, timeOf } from './text.js';
 import type { LogIo } from './verb.js';
 
 export interface HistoryFlags extends FilterFlags, ArchiveLogFlags {

@@ -1,25 +1,25 @@
 import { fromMapKey, toHex, toMapKey } from '../../src/base/bytes.js';
 import { KeychainError } from '../../src/base/errors.js';
+import { shown } from '../../src/base/output-text.js';
 import { emptyLedger, revisionOf } from '../../src/chain/ledger/fold.js';
 import type { Leases, Ledger, Session } from '../../src/chain/ledger/ledger.js';
 import { entryOf, incompleteKey } from '../../src/chain/store/base.js';
 import { rememberRecord } from '../../src/chain/store/node-store.js';
 import { Replay, type ReplayedObject } from '../../src/chain/store/replay.js';
 import { objectDigest } from '../../src/chain/store/state-hash.js';
-import { type Write, writesOf } from '../../src/data/records.js';
 import {
   ChainRecord,
   type EntryId,
   type Envelope,
   type SnapshotBase,
 } from '../../src/gen/keychaindb/v1/log.js';
+import { sessionPrefix, usersKey } from '../../src/log/engine/keys.js';
 import { type LogBlock, origin, sameEntry } from '../../src/log/event-log.js';
-import { sessionPrefix, usersKey } from '../../src/log/keys.js';
+import { type Write, writesOf } from '../../src/model/operations/records.js';
 import { Contradiction, type Findings, type LogCheck } from './findings.js';
 import type { LogFolder } from './folder.js';
 import { some } from './progress.js';
 import { watermarkOf } from './replay.js';
-import { shown } from './text.js';
 
 /** Checks a node: each entry must follow from the state before it, and the store must hold the state that the log folds to. */
 export class NodeCheck implements LogCheck {

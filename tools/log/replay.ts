@@ -1,8 +1,8 @@
 import { Metadata } from '@grpc/grpc-js';
-import { isArchive } from '../../src/archive/open.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { exitCodes } from '../../src/base/exit-codes.js';
 import { watermarkKey } from '../../src/chain/store/node-store.js';
+import { isArchive } from '../../src/copy/archive/open.js';
 import { ChainClient, type InspectResponse } from '../../src/gen/keychaindb/v1/chain.js';
 import { EntryId, type Envelope } from '../../src/gen/keychaindb/v1/log.js';
 import { origin } from '../../src/log/event-log.js';

@@ -1,6 +1,6 @@
-import { jsonOf } from '../../src/backup/key-line.js';
 import { fromMapKey, toHex, toMapKey } from '../../src/base/bytes.js';
 import { KeychainError } from '../../src/base/errors.js';
+import { shown } from '../../src/base/output-text.js';
 import { Replay, type ReplayedObject } from '../../src/chain/store/replay.js';
 import {
   decodeRegistry,
@@ -8,6 +8,7 @@ import {
   type RegistryState,
 } from '../../src/coordinator/registry/registry-state.js';
 import { registryHash, replayEntry } from '../../src/coordinator/registry-machine.js';
+import { jsonOf } from '../../src/copy/backup/key-line.js';
 import type { Member, View } from '../../src/gen/keychaindb/v1/coordinator.js';
 import type { EntryId, Envelope } from '../../src/gen/keychaindb/v1/log.js';
 import { type LogBlock, origin } from '../../src/log/event-log.js';
@@ -16,7 +17,6 @@ import { snapshotId } from '../../src/raft/state.js';
 import { stateName } from '../../src/telemetry/view-spans.js';
 import type { LogSource } from './folder.js';
 import { some } from './progress.js';
-import { shown } from './text.js';
 
 /** The effect of one entry: the object or view that it changes, before and after, for people and as JSON. */
 export interface StateChange {

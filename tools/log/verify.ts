@@ -4,8 +4,7 @@ import { exitCodes } from '../../src/base/exit-codes.js';
 import { decodeRegistry, emptyRegistry } from '../../src/coordinator/registry/registry-state.js';
 import { registryHash, replayEntry } from '../../src/coordinator/registry-machine.js';
 import type { EntryId, Envelope, RaftSnapshot } from '../../src/gen/keychaindb/v1/log.js';
-import { everything } from '../../src/log/engine.js';
-import { type LogBlock, origin } from '../../src/log/event-log.js';
+import { everything } from '../../src/log/engine/engine.js';
 import {
   blockKey,
   hopPrefix,
@@ -14,9 +13,10 @@ import {
   metaPrefix,
   sessionPrefix,
   versionPrefix,
-} from '../../src/log/keys.js';
+} from '../../src/log/engine/keys.js';
+import { nameOf, unseal } from '../../src/log/engine/record.js';
+import { type LogBlock, origin } from '../../src/log/event-log.js';
 import { damageOf } from '../../src/log/open-log.js';
-import { nameOf, unseal } from '../../src/log/record.js';
 import { readSnapshot, readVote } from '../../src/raft/durable-record.js';
 import { snapshotId } from '../../src/raft/state.js';
 import {

@@ -9,7 +9,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { isLevelStore } from '../../src/log/level-files.js';
+import { isLevelStore } from '../../src/log/engine/level-files.js';
 import { freeAddresses } from '../../src/net/socket/free-ports.js';
 import { buildClient } from './client-folder.js';
 

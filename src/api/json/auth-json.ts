@@ -1,10 +1,10 @@
-import type { UsersChange } from '../../auth/change.js';
-import { accesses, keyAlone, type Range } from '../../auth/need.js';
 import { toBase64 } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
-import { checkedRangeOf } from '../../data/key-range.js';
 import type { Permission } from '../../gen/keychaindb/v1/auth.js';
 import type { GetAuthResponse } from '../../gen/keychaindb/v1/kv.js';
+import type { UsersChange } from '../../model/auth/change.js';
+import { accesses, keyAlone, type Range } from '../../model/auth/need.js';
+import { checkedRangeOf } from '../../model/operations/key-range.js';
 import { badRequest, type KeyJson, keyField } from './fields.js';
 import { servedJson } from './json.js';
 import type { AuthChangeJson, KeysJson } from './schemas.js';

@@ -1,8 +1,8 @@
 import { fromHex } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
-import { leaseIdOf } from '../../data/lease.js';
 import type { Keys } from '../../gen/keychaindb/v1/kv.js';
 import type { RequestId } from '../../gen/keychaindb/v1/log.js';
+import { leaseIdOf } from '../../model/operations/lease.js';
 import { fromBase64 } from './json.js';
 
 /** Readers for the paths, headers and bodies of the HTTP gateway. All throw BAD_REQUEST. */

@@ -1,7 +1,7 @@
 import { noBytes } from '../../base/bytes.js';
-import { noLease } from '../../data/lease.js';
-import type { Comparison, Transaction, TxnStep } from '../../data/transaction.js';
 import type { Keys, TxnResponse, TxnResult } from '../../gen/keychaindb/v1/kv.js';
+import { noLease } from '../../model/operations/lease.js';
+import type { Comparison, Transaction, TxnStep } from '../../model/operations/transaction.js';
 import { badRequest, keyField, leaseOf, textOrBase64, valueField, wholeOf } from './fields.js';
 import { objectFields, rangeEntryJson, servedJson } from './json.js';
 import type { ComparisonJson, KeysJson, StepJson, TxnJson } from './schemas.js';

@@ -8,10 +8,10 @@ import { CoordinatorService as verbs } from '../../gen/keychaindb/v1/coordinator
 import { type GetTraceResponse, TelemetryService } from '../../gen/keychaindb/v1/telemetry.js';
 import { readJsonBody } from '../../net/http/body.js';
 import { type HttpReply, json } from '../../net/http/route.js';
+import { parseTraceId } from '../../rpc/streams/trace-context.js';
 import { reportedMax } from '../../telemetry/load.js';
 import { topReport } from '../../telemetry/top.js';
 import { topOrders } from '../../telemetry/top-report.js';
-import { parseTraceId } from '../../wire/trace-context.js';
 import { badRequest, percentDecoded, textOf, wholeOf } from '../json/fields.js';
 import { membersJson, statusJson } from '../json/json.js';
 import * as schema from '../json/schemas.js';

@@ -2,14 +2,14 @@ import type { IncomingHttpHeaders } from 'node:http';
 import type { Static, TObject } from '@sinclair/typebox';
 import { KeychainError } from '../../base/errors.js';
 import { uint32Max } from '../../base/limits.js';
-import type { ResponseOf } from '../../data/operation.js';
-import { txnRequestOf } from '../../data/transaction.js';
 import {
   type Compare,
   type GetResponse,
   Relation,
   type TxnOperation,
 } from '../../gen/keychaindb/v1/kv.js';
+import type { ResponseOf } from '../../model/operations/operation.js';
+import { txnRequestOf } from '../../model/operations/transaction.js';
 import { readJsonBody, readValueBody, txnSlackBytes } from '../../net/http/body.js';
 import { type HttpReply, json } from '../../net/http/route.js';
 import {

@@ -1,4 +1,4 @@
-import { leaseIdOf } from '../../data/lease.js';
+import { leaseIdOf } from '../../model/operations/lease.js';
 import { json } from '../../net/http/route.js';
 import { leaseOf, wholeOf } from '../json/fields.js';
 import {

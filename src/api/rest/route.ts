@@ -4,9 +4,6 @@ import type { Clock } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
 import { checked, parseJson } from '../../base/json-input.js';
 import { switchIn } from '../../base/typed-values.js';
-import type { OperationLimits } from '../../data/limits.js';
-import { askedOf, responseTo } from '../../data/lookup.js';
-import type { RequestOf, ResponseOf, Verb } from '../../data/operation.js';
 import type { OperationResult } from '../../gen/keychaindb/v1/kv.js';
 import type { RequestId } from '../../gen/keychaindb/v1/log.js';
 import type {
@@ -14,16 +11,19 @@ import type {
   GetTraceRequest,
   GetTraceResponse,
 } from '../../gen/keychaindb/v1/telemetry.js';
+import type { OperationLimits } from '../../model/operations/limits.js';
+import { askedOf, responseTo } from '../../model/operations/lookup.js';
+import type { RequestOf, ResponseOf, Verb } from '../../model/operations/operation.js';
 import { readJsonBody } from '../../net/http/body.js';
 import type { HealthParts } from '../../net/http/health.js';
 import type { HttpCall, HttpReply, Route } from '../../net/http/route.js';
 import type { ClientMeter } from '../../proxy/client-meter.js';
-import type { ClusterVerbs } from '../../retry/cluster-verbs.js';
-import type { ClientWatches, ListedWatch } from '../../retry/watches.js';
 import { traceAskedHeader } from '../../rpc/guard.js';
 import { type Executor, execute, failureOf } from '../../rpc/operations.js';
+import type { ClusterVerbs } from '../../rpc/retry/cluster-verbs.js';
+import type { ClientWatches, ListedWatch } from '../../rpc/retry/watches.js';
+import { traceIdOf } from '../../rpc/streams/trace-context.js';
 import type { Span } from '../../telemetry/span.js';
-import { traceIdOf } from '../../wire/trace-context.js';
 import type { ArchiveRelay } from '../archive-relay.js';
 import { badRequest, requestIdOf, textOf } from '../json/fields.js';
 import { dropRedundant, repeatsPath, type Target } from '../json/redundant-fields.js';

@@ -1,8 +1,8 @@
 import { fromMapKey, toBase64 } from '../../base/bytes.js';
 import type { KeychainError } from '../../base/errors.js';
-import { checkWatch, type WatchedKeys, watchedKeys } from '../../data/watch.js';
 import type { KeyChange, WatchStart } from '../../gen/keychaindb/v1/kv.js';
 import { TelemetryService } from '../../gen/keychaindb/v1/telemetry.js';
+import { checkWatch, type WatchedKeys, watchedKeys } from '../../model/operations/watch.js';
 import type { HttpResponse } from '../../net/http/exchange.js';
 import {
   errorJson,
@@ -12,11 +12,11 @@ import {
   json,
 } from '../../net/http/route.js';
 import { beginStream, outletOf, sendHeartbeats } from '../../net/http/streamed-answer.js';
-import type { WatchReader } from '../../retry/watches.js';
 import type { Call } from '../../rpc/call.js';
-import { SendWindow } from '../../wire/send-window.js';
-import { onceForItems } from '../../wire/shared-encoding.js';
-import { byRevision } from '../../wire/watch-parts.js';
+import type { WatchReader } from '../../rpc/retry/watches.js';
+import { SendWindow } from '../../rpc/streams/send-window.js';
+import { onceForItems } from '../../rpc/streams/shared-encoding.js';
+import { byRevision } from '../../rpc/streams/watch-parts.js';
 import { badRequest, keyIn, keysIn, wholeOf } from '../json/fields.js';
 import { changesJson } from '../json/json.js';
 import { answer, Changes, flag, listOf, long, number, partial, text } from '../json/schemas.js';

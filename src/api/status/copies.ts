@@ -1,5 +1,5 @@
 import { MemberState } from '../../gen/keychaindb/v1/coordinator.js';
-import { isShort } from '../../wire/members.js';
+import { isShort } from '../../model/view.js';
 import type { Participant } from './participants.js';
 import {
   clientCommand,

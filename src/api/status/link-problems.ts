@@ -1,5 +1,5 @@
 import { type LinkReport, LinkSymptom } from '../../gen/keychaindb/v1/coordinator.js';
-import { isShort } from '../../wire/members.js';
+import { isShort } from '../../model/view.js';
 import { isServing, type Participant } from './participants.js';
 import { type Problem, persistent, type Situation, step, transient } from './problems.js';
 

@@ -4,7 +4,7 @@ import {
   type NodeStatus,
   type Slowness,
 } from '../../gen/keychaindb/v1/coordinator.js';
-import { hasReplicas } from '../../wire/protocol-version.js';
+import { hasReplicas } from '../../rpc/streams/protocol-version.js';
 import { lastServingProblem } from './chain-problems.js';
 import { coordinatorProblem } from './coordinator-problems.js';
 import { linkProblem } from './link-problems.js';

@@ -1,18 +1,6 @@
-import { afterChange, noUsers, type Users } from '../../auth/users.js';
 import { assert } from '../../base/assert.js';
 import { toMapKey } from '../../base/bytes.js';
 import { copyEvery, youngMap } from '../../base/young-copy.js';
-import { namesOf } from '../../data/key-range.js';
-import type { KeyValue } from '../../data/key-value.js';
-import {
-  changesKey,
-  deletedRangesOf,
-  fingerprintOfRecord,
-  resultOf,
-  revisionAfter,
-  type Write,
-  writesOf,
-} from '../../data/records.js';
 import {
   ChainRecord,
   type EntryId,
@@ -23,6 +11,18 @@ import {
   type TokensProlonged,
 } from '../../gen/keychaindb/v1/log.js';
 import { type LogBlock, origin, sameEntry } from '../../log/block.js';
+import { afterChange, noUsers, type Users } from '../../model/auth/users.js';
+import { namesOf } from '../../model/operations/key-range.js';
+import type { KeyValue } from '../../model/operations/key-value.js';
+import {
+  changesKey,
+  deletedRangesOf,
+  fingerprintOfRecord,
+  resultOf,
+  revisionAfter,
+  type Write,
+  writesOf,
+} from '../../model/operations/records.js';
 import { cutAfter, extend, idAt } from './epoch-ranges.js';
 import {
   commitAttachment,

@@ -1,9 +1,9 @@
 import { assert } from '../../base/assert.js';
 import { fromMapKey } from '../../base/bytes.js';
-import { isIn, type NameRange } from '../../data/key-range.js';
-import type { FoundLeases } from '../../data/key-state.js';
-import type { LogRecord } from '../../data/records.js';
 import type { DeleteRecord, Version } from '../../gen/keychaindb/v1/log.js';
+import { isIn, type NameRange } from '../../model/operations/key-range.js';
+import type { FoundLeases } from '../../model/operations/key-state.js';
+import type { LogRecord } from '../../model/operations/records.js';
 import {
   type LeaseChange,
   type Leases,

@@ -1,6 +1,3 @@
-import type { Users } from '../../auth/users.js';
-import { isIn, type NameRange } from '../../data/key-range.js';
-import type { LogRecord } from '../../data/records.js';
 import type {
   EntryId,
   Envelope,
@@ -11,6 +8,9 @@ import type {
   Version,
 } from '../../gen/keychaindb/v1/log.js';
 import type { VersionRecord } from '../../log/stored-block.js';
+import type { Users } from '../../model/auth/users.js';
+import { isIn, type NameRange } from '../../model/operations/key-range.js';
+import type { LogRecord } from '../../model/operations/records.js';
 
 /** An entry above the watermark: in the log, not known to be committed. */
 export interface StagedEntry {

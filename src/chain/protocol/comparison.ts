@@ -1,9 +1,9 @@
 import { equalBytes } from '../../base/bytes.js';
-import type { Kinds, Rules } from '../../flow/subscribers.js';
 import type { SelfCheck } from '../../gen/keychaindb/v1/chain.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { EntryId } from '../../gen/keychaindb/v1/log.js';
-import { endOfPrefix, objectPrefix, sessionPrefix } from '../../log/keys.js';
+import { endOfPrefix, objectPrefix, sessionPrefix } from '../../log/engine/keys.js';
+import type { Kinds, Rules } from '../../log/loop/subscribers.js';
 import type { Dispute } from './findings.js';
 import { everyoneIn, type Name, servesIn } from './views.js';
 

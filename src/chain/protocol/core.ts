@@ -1,8 +1,8 @@
 import { youngMap } from '../../base/young-copy.js';
-import type { Decision } from '../../flow/loop.js';
-import { applyRule, type Rules } from '../../flow/subscribers.js';
 import type { PeerMessage } from '../../gen/keychaindb/v1/chain.js';
 import { origin } from '../../log/event-log.js';
+import type { Decision } from '../../log/loop/loop.js';
+import { applyRule, type Rules } from '../../log/loop/subscribers.js';
 import type { StoreChanges } from '../ledger/fold.js';
 import { onViewPersisted, sayToNamed, showView, tryActivate } from './activation.js';
 import * as compare from './compare.js';

@@ -1,7 +1,7 @@
 import { toMapKey } from '../../base/bytes.js';
-import { overlaps } from '../../data/key-range.js';
 import { type Disputed, type OutlierFound, SelfCheck } from '../../gen/keychaindb/v1/chain.js';
 import { MemberState, Standing, type View } from '../../gen/keychaindb/v1/coordinator.js';
+import { overlaps } from '../../model/operations/key-range.js';
 import type { PeerHash, Vote } from './comparison.js';
 import {
   type Dispute,

@@ -1,10 +1,5 @@
-import { type Claim, callerOf } from '../../auth/claim.js';
-import { isRoot } from '../../auth/rights.js';
 import { toMapKey } from '../../base/bytes.js';
 import { commandLine } from '../../base/shell-command.js';
-import { type NameRange, overlaps, rangeOfName } from '../../data/key-range.js';
-import type { Found, FoundLeases, KeyState } from '../../data/key-state.js';
-import type { AskedWrite } from '../../data/operation.js';
 import { Standing } from '../../gen/keychaindb/v1/coordinator.js';
 import type { TxnNested } from '../../gen/keychaindb/v1/kv.js';
 import type { RequestId } from '../../gen/keychaindb/v1/log.js';
@@ -16,7 +11,12 @@ import {
   sessionKey,
   sessionPrefix,
   usersKey,
-} from '../../log/keys.js';
+} from '../../log/engine/keys.js';
+import { type Claim, callerOf } from '../../model/auth/claim.js';
+import { isRoot } from '../../model/auth/rights.js';
+import { type NameRange, overlaps, rangeOfName } from '../../model/operations/key-range.js';
+import type { Found, FoundLeases, KeyState } from '../../model/operations/key-state.js';
+import type { AskedWrite } from '../../model/operations/operation.js';
 import { nodeOf, type StatePart } from './findings.js';
 import type { Refusal } from './messages.js';
 import type { NodeState } from './state.js';

@@ -1,20 +1,6 @@
 import { assert } from '../../base/assert.js';
 import { toMapKey } from '../../base/bytes.js';
 import { encoded } from '../../base/message-writer.js';
-import { type NameRange, namesOf } from '../../data/key-range.js';
-import { ChangedState, type Found, type FoundLeases, type Written } from '../../data/key-state.js';
-import type { KeyValue } from '../../data/key-value.js';
-import type { OperationLimits } from '../../data/limits.js';
-import { operationOf } from '../../data/lookup.js';
-import {
-  deletedRangesLevel,
-  deletedRangesOf,
-  type LogRecord,
-  levelOf,
-  revisionAfter,
-  writesOf,
-} from '../../data/records.js';
-import { standbyTakes } from '../../data/standby.js';
 import {
   ChainRecord,
   type EntryId,
@@ -22,6 +8,25 @@ import {
   type Version,
 } from '../../gen/keychaindb/v1/log.js';
 import { encodeBlock, payloadChecksum } from '../../log/block.js';
+import { type NameRange, namesOf } from '../../model/operations/key-range.js';
+import {
+  ChangedState,
+  type Found,
+  type FoundLeases,
+  type Written,
+} from '../../model/operations/key-state.js';
+import type { KeyValue } from '../../model/operations/key-value.js';
+import type { OperationLimits } from '../../model/operations/limits.js';
+import { operationOf } from '../../model/operations/lookup.js';
+import {
+  deletedRangesLevel,
+  deletedRangesOf,
+  type LogRecord,
+  levelOf,
+  revisionAfter,
+  writesOf,
+} from '../../model/operations/records.js';
+import { standbyTakes } from '../../model/operations/standby.js';
 import { objectOf, outcomeOf } from '../ledger/fold.js';
 import { foundLeases } from '../ledger/leases.js';
 import { type Ledger, stagedVersionsOf } from '../ledger/ledger.js';

@@ -1,7 +1,7 @@
-import type { Kinds } from '../../flow/subscribers.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { EntryId, SnapshotBase, TransferProgress } from '../../gen/keychaindb/v1/log.js';
 import type { LogBlock } from '../../log/event-log.js';
+import type { Kinds } from '../../log/loop/subscribers.js';
 import type { Ledger, StagedEntry } from '../ledger/ledger.js';
 import type { LogMark } from '../ledger/log-range.js';
 import type { ComparisonEvent } from './comparison.js';

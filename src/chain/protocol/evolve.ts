@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.js';
-import { applyRule, type OfKind, type Rules } from '../../flow/subscribers.js';
 import { origin } from '../../log/event-log.js';
+import { applyRule, type OfKind, type Rules } from '../../log/loop/subscribers.js';
 import {
   commitThrough,
   cutSuffix,

@@ -1,10 +1,10 @@
 import { fromMapKey, toHex, toMapKey } from '../../base/bytes.js';
-import type { Kinds, Rules } from '../../flow/subscribers.js';
 import type { Disputed } from '../../gen/keychaindb/v1/chain.js';
 import { type Member, Standing, type StoreHealth } from '../../gen/keychaindb/v1/coordinator.js';
 import type { StoredFindings } from '../../gen/keychaindb/v1/store.js';
-import { leasePrefix, objectPrefix, parseLeaseKey } from '../../log/keys.js';
-import { nameOf } from '../../log/record.js';
+import { leasePrefix, objectPrefix, parseLeaseKey } from '../../log/engine/keys.js';
+import { nameOf } from '../../log/engine/record.js';
+import type { Kinds, Rules } from '../../log/loop/subscribers.js';
 
 /* What a node knows about its own store (R18): damage, and the parts in which another store differs. Never changed in place. */
 

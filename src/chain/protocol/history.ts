@@ -1,5 +1,5 @@
-import { leapRecord } from '../../data/records.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
+import { leapRecord } from '../../model/operations/records.js';
 import type { Ledger } from '../ledger/ledger.js';
 import { appendOwn } from './own-entry.js';
 import { fillOf } from './retention.js';

@@ -1,9 +1,9 @@
-import type { Kinds, OfKind } from '../../flow/subscribers.js';
 import type { FollowDown, FollowUp, PeerMessage, TokenUse } from '../../gen/keychaindb/v1/chain.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { LeaseStatus, LogPosition } from '../../gen/keychaindb/v1/kv.js';
 import type { EntryId, SnapshotChunk, TransferProgress } from '../../gen/keychaindb/v1/log.js';
 import type { LogBlock } from '../../log/event-log.js';
+import type { Kinds, OfKind } from '../../log/loop/subscribers.js';
 import type { ToldOutcome } from '../ledger/fold.js';
 import type { Ledger } from '../ledger/ledger.js';
 import type { LogMark } from '../ledger/log-range.js';

@@ -1,9 +1,9 @@
-import { isStandby } from '../../auth/users.js';
 import { fromMapKey } from '../../base/bytes.js';
 import { promiseMs } from '../../base/timing.js';
-import { type LogRecord, levelOf, writesOf } from '../../data/records.js';
 import type { LeaseStatus } from '../../gen/keychaindb/v1/kv.js';
 import type { LeaseCheckpoint } from '../../gen/keychaindb/v1/log.js';
+import { isStandby } from '../../model/auth/users.js';
+import { type LogRecord, levelOf, writesOf } from '../../model/operations/records.js';
 import { deletionsOf } from '../ledger/leases.js';
 import type { Lease, Ledger } from '../ledger/ledger.js';
 import { hasDoubts, partOfLease, whyInDoubt } from './doubts.js';

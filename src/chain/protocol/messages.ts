@@ -1,9 +1,9 @@
-import type { Claim } from '../../auth/claim.js';
 import type { Reason } from '../../base/errors.js';
-import type { StoredKeys } from '../../data/key-state.js';
-import type { AskedWrite, LeaseRead } from '../../data/operation.js';
-import type { Results } from '../../data/results.js';
 import type { RequestId } from '../../gen/keychaindb/v1/log.js';
+import type { Claim } from '../../model/auth/claim.js';
+import type { StoredKeys } from '../../model/operations/key-state.js';
+import type { AskedWrite, LeaseRead } from '../../model/operations/operation.js';
+import type { Results } from '../../model/operations/results.js';
 
 /* The requests that the shell hands to the core. They never leave the process: messages on the wire are generated from proto/. */
 

@@ -1,9 +1,9 @@
 import { noBytes } from '../../base/bytes.js';
 import { encoded } from '../../base/message-writer.js';
-import { type LogRecord, revisionAfter } from '../../data/records.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import { ChainRecord, type Envelope } from '../../gen/keychaindb/v1/log.js';
 import { encodeBlock, payloadChecksum } from '../../log/block.js';
+import { type LogRecord, revisionAfter } from '../../model/operations/records.js';
 import { isClockStep, offsetMsMin, type Stamp } from '../ledger/log-time.js';
 import type { ClockReading, NodeState } from './state.js';
 import { type Turn, viewAsHead } from './turn.js';

@@ -1,7 +1,7 @@
-import { type Claim, whyRefused } from '../../auth/claim.js';
-import { keyAlone, type Range } from '../../auth/need.js';
-import { isStandby } from '../../auth/users.js';
 import { fromMapKey } from '../../base/bytes.js';
+import { type Claim, whyRefused } from '../../model/auth/claim.js';
+import { keyAlone, type Range } from '../../model/auth/need.js';
+import { isStandby } from '../../model/auth/users.js';
 import { type Ledger, stagedVersionsOf } from '../ledger/ledger.js';
 import { whyUsersInDoubt } from './doubts.js';
 import type { Refusal } from './messages.js';

@@ -1,5 +1,5 @@
-import { type LogRecord, writesOf } from '../../data/records.js';
 import { MemberState, type NodeVitals, NoSpaceCause } from '../../gen/keychaindb/v1/coordinator.js';
+import { type LogRecord, writesOf } from '../../model/operations/records.js';
 import { closeUp, startOver } from './give-up.js';
 import { stagedBytesMax } from './limits.js';
 import type { Refusal } from './messages.js';

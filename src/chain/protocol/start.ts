@@ -1,8 +1,8 @@
 import { promiseMs } from '../../base/timing.js';
-import { type OperationLimits, operationLimitsDefault } from '../../data/limits.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { TransferProgress } from '../../gen/keychaindb/v1/log.js';
 import type { StoredFindings } from '../../gen/keychaindb/v1/store.js';
+import { type OperationLimits, operationLimitsDefault } from '../../model/operations/limits.js';
 import { emptyLedger } from '../ledger/fold.js';
 import type { Ledger } from '../ledger/ledger.js';
 import { everythingKept, type Kept, type LogBounds } from '../ledger/log-range.js';

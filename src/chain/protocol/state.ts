@@ -1,7 +1,7 @@
 import type { Timing } from '../../base/timing.js';
-import type { OperationLimits } from '../../data/limits.js';
 import type { Member, NoSpaceCause, View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { EntryId, TransferProgress } from '../../gen/keychaindb/v1/log.js';
+import type { OperationLimits } from '../../model/operations/limits.js';
 import type { Lease, Ledger } from '../ledger/ledger.js';
 import type { Kept, LogBounds } from '../ledger/log-range.js';
 import type { Comparison } from './comparison.js';

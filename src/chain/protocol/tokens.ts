@@ -1,5 +1,5 @@
-import { levelOf } from '../../data/records.js';
 import type { TokenUse } from '../../gen/keychaindb/v1/chain.js';
+import { levelOf } from '../../model/operations/records.js';
 import type { Ledger } from '../ledger/ledger.js';
 import { tokensInEntryMax, tokensMax } from './limits.js';
 import { appendOwn } from './own-entry.js';
@@ -8,7 +8,7 @@ import { isHead, servingOf } from './views.js';
 
 /*
  * A token that is in use stays valid (R29). A node reports such tokens to the head, and the head prolongs them by an entry. Nothing
- * here waits or remembers: the node repeats a report until its own log has the result (`auth/tickets.ts`).
+ * here waits or remembers: the node repeats a report until its own log has the result (`model/auth/tickets.ts`).
  */
 
 const level = levelOf({ $case: 'tokensProlonged' });

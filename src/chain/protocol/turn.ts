@@ -3,7 +3,7 @@ import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { LogPosition } from '../../gen/keychaindb/v1/kv.js';
 import type { EntryId } from '../../gen/keychaindb/v1/log.js';
 import type { LogBlock } from '../../log/block.js';
-import { whyShort } from '../../wire/members.js';
+import { whyShort } from '../../model/view.js';
 import { decodeEntry, type StoreChanges } from '../ledger/fold.js';
 import type { ChainEvent } from './events.js';
 import { evolve } from './evolve.js';

@@ -1,6 +1,6 @@
 import { equalBytes } from '../../base/bytes.js';
 import { type Member, MemberState, type View } from '../../gen/keychaindb/v1/coordinator.js';
-import { isShort, servingOf, sparesOf } from '../../wire/members.js';
+import { isShort, servingOf, sparesOf } from '../../model/view.js';
 
 export { isShort, servingOf, sparesOf };
 

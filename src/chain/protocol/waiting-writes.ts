@@ -1,5 +1,5 @@
-import { bytesOfResults } from '../../data/results.js';
 import type { EntryId } from '../../gen/keychaindb/v1/log.js';
+import { bytesOfResults } from '../../model/operations/results.js';
 import type { Evaluated, Token } from './messages.js';
 import type { NodeState, WaitingWrite } from './state.js';
 

@@ -1,11 +1,11 @@
 import { assert } from '../../base/assert.js';
 import { toMapKey } from '../../base/bytes.js';
-import { fingerprintOf, operationOf } from '../../data/lookup.js';
-import type { AskedWrite } from '../../data/operation.js';
-import { fingerprintOfRecord } from '../../data/records.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { EntryId } from '../../gen/keychaindb/v1/log.js';
 import { origin } from '../../log/event-log.js';
+import { fingerprintOf, operationOf } from '../../model/operations/lookup.js';
+import type { AskedWrite } from '../../model/operations/operation.js';
+import { fingerprintOfRecord } from '../../model/operations/records.js';
 import { holds } from '../ledger/epoch-ranges.js';
 import { outcomeOf } from '../ledger/fold.js';
 import type { Ledger, Session } from '../ledger/ledger.js';

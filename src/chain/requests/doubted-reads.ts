@@ -1,7 +1,7 @@
 import { toMapKey } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
-import { type KeyRange, namesOf, rangeOfName } from '../../data/key-range.js';
-import type { StateView } from '../../data/state-read.js';
+import { type KeyRange, namesOf, rangeOfName } from '../../model/operations/key-range.js';
+import type { StateView } from '../../model/operations/state-read.js';
 import { partOfKeys, reportingKeys, whyInDoubt } from '../protocol/doubts.js';
 import type { StatePart } from '../protocol/findings.js';
 import type { NodeState } from '../protocol/state.js';

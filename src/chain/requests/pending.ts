@@ -1,10 +1,7 @@
-import type { Tickets } from '../../auth/tickets.js';
 import type { Clock } from '../../base/clock.js';
 import { isDamage, KeychainError } from '../../base/errors.js';
 import { RareNotice } from '../../base/rare-notice.js';
 import { youngMap } from '../../base/young-copy.js';
-import { operationNamed, valueBytesOf, verbOf } from '../../data/lookup.js';
-import type { Answer, ReadOperation, WriteOperation } from '../../data/operation.js';
 import type {
   LogPosition,
   Operation,
@@ -12,7 +9,10 @@ import type {
   Served,
 } from '../../gen/keychaindb/v1/kv.js';
 import type { EventLog } from '../../log/event-log.js';
-import { toOperationError } from '../../wire/operation-error.js';
+import type { Tickets } from '../../model/auth/tickets.js';
+import { operationNamed, valueBytesOf, verbOf } from '../../model/operations/lookup.js';
+import type { Answer, ReadOperation, WriteOperation } from '../../model/operations/operation.js';
+import { toOperationError } from '../../rpc/streams/operation-error.js';
 import type { ChainInput } from '../protocol/inputs.js';
 import type { Token } from '../protocol/messages.js';
 import type { NodeState } from '../protocol/state.js';

@@ -1,12 +1,12 @@
-import { type Claim, callerOf } from '../../auth/claim.js';
 import { noBytes, toMapKey } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
-import type { Found, KeyState } from '../../data/key-state.js';
-import { isForHead, isLocalRead, needsOf, operationOf } from '../../data/lookup.js';
-import type { Answer, AskedRead, KeyRead, StateRead } from '../../data/operation.js';
-import { keyReadVerbs } from '../../data/standby.js';
-import type { StateView } from '../../data/state-read.js';
 import type { Served } from '../../gen/keychaindb/v1/kv.js';
+import { type Claim, callerOf } from '../../model/auth/claim.js';
+import type { Found, KeyState } from '../../model/operations/key-state.js';
+import { isForHead, isLocalRead, needsOf, operationOf } from '../../model/operations/lookup.js';
+import type { Answer, AskedRead, KeyRead, StateRead } from '../../model/operations/operation.js';
+import { keyReadVerbs } from '../../model/operations/standby.js';
+import type { StateView } from '../../model/operations/state-read.js';
 import { objectOf } from '../ledger/fold.js';
 import { hasDoubts, partOfBackup } from '../protocol/doubts.js';
 import type { Effect } from '../protocol/inputs.js';

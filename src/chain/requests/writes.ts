@@ -1,12 +1,12 @@
 import { noBytes, toMapKey } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
-import { contentsOf, isCostly, needsOf, operationOf } from '../../data/lookup.js';
-import type { AskedWrite } from '../../data/operation.js';
-import { resultOf } from '../../data/records.js';
-import type { Results } from '../../data/results.js';
 import type { RequestId } from '../../gen/keychaindb/v1/log.js';
-import { contextBytes } from '../../wire/trace-context.js';
+import { contentsOf, isCostly, needsOf, operationOf } from '../../model/operations/lookup.js';
+import type { AskedWrite } from '../../model/operations/operation.js';
+import { resultOf } from '../../model/operations/records.js';
+import type { Results } from '../../model/operations/results.js';
+import { contextBytes } from '../../rpc/streams/trace-context.js';
 import type { ToldOutcome } from '../ledger/fold.js';
 import type { ChainInput, Effect } from '../protocol/inputs.js';
 import { blockBytesMax, crowdedSilenceMs, stagedBytesMax } from '../protocol/limits.js';

@@ -6,9 +6,9 @@ import {
   SnapshotBase,
   type SnapshotRecord,
 } from '../../gen/keychaindb/v1/log.js';
+import { blockKey, parseOutcomeKey, sessionPrefix } from '../../log/engine/keys.js';
+import { missingRecord } from '../../log/engine/record.js';
 import type { EventLog, LogBlock } from '../../log/event-log.js';
-import { blockKey, parseOutcomeKey, sessionPrefix } from '../../log/keys.js';
-import { missingRecord } from '../../log/record.js';
 import { cutAfter } from '../ledger/epoch-ranges.js';
 import { commitThrough, sortExpired, stageBlock } from '../ledger/fold.js';
 import type { Ledger } from '../ledger/ledger.js';

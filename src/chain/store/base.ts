@@ -6,10 +6,16 @@ import {
   SnapshotChunk,
   type SnapshotRecord,
 } from '../../gen/keychaindb/v1/log.js';
-import { del, put, type ScanRange, type StoredRecord, type WriteOp } from '../../log/engine.js';
+import {
+  del,
+  put,
+  type ScanRange,
+  type StoredRecord,
+  type WriteOp,
+} from '../../log/engine/engine.js';
+import { baseKey, chunkKey, metaKey } from '../../log/engine/keys.js';
+import { checksumIn } from '../../log/engine/record.js';
 import { type EventLog, origin, sameEntry } from '../../log/event-log.js';
-import { baseKey, chunkKey, metaKey } from '../../log/keys.js';
-import { checksumIn } from '../../log/record.js';
 import { emptyRevision } from '../ledger/fold.js';
 
 /*

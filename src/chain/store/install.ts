@@ -7,8 +7,7 @@ import {
   type SnapshotRecord,
   type TransferProgress,
 } from '../../gen/keychaindb/v1/log.js';
-import { del, type Put, put } from '../../log/engine.js';
-import { type EventLog, origin } from '../../log/event-log.js';
+import { del, type Put, put } from '../../log/engine/engine.js';
 import {
   afterKey,
   baseKey,
@@ -19,8 +18,9 @@ import {
   sessionPrefix,
   usersKey,
   versionPrefix,
-} from '../../log/keys.js';
-import { unseal } from '../../log/record.js';
+} from '../../log/engine/keys.js';
+import { unseal } from '../../log/engine/record.js';
+import { type EventLog, origin } from '../../log/event-log.js';
 import type { ChainInput } from '../protocol/inputs.js';
 import {
   chunkBytesMax,

@@ -2,10 +2,10 @@ import { equalBytes } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { encoded } from '../../base/message-writer.js';
 import { type SnapshotRecord, TransferProgress } from '../../gen/keychaindb/v1/log.js';
-import { del, put, type WriteOp } from '../../log/engine.js';
+import { del, put, type WriteOp } from '../../log/engine/engine.js';
+import { afterKey, metaKey, versionPrefix } from '../../log/engine/keys.js';
+import { checksumIn, nameOf, unseal } from '../../log/engine/record.js';
 import type { EventLog } from '../../log/event-log.js';
-import { afterKey, metaKey, versionPrefix } from '../../log/keys.js';
-import { checksumIn, nameOf, unseal } from '../../log/record.js';
 import { deleteRecords, type Records } from './base.js';
 
 /*

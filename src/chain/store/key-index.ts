@@ -1,8 +1,8 @@
 import { noBytes } from '../../base/bytes.js';
-import type { NameRange } from '../../data/key-range.js';
-import type { KeyValue } from '../../data/key-value.js';
 import type { Version } from '../../gen/keychaindb/v1/log.js';
-import type { BlobAddress } from '../../log/engine.js';
+import type { BlobAddress } from '../../log/engine/engine.js';
+import type { NameRange } from '../../model/operations/key-range.js';
+import type { KeyValue } from '../../model/operations/key-value.js';
 import { tombstone } from '../ledger/fold.js';
 import { LeafList, LeafNames } from './sorted-names.js';
 import type { Written } from './version-record.js';

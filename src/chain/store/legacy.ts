@@ -1,7 +1,6 @@
 import { KeychainError } from '../../base/errors.js';
 import type { SnapshotBase, SnapshotRecord } from '../../gen/keychaindb/v1/log.js';
-import { bytesOf, type WriteOp } from '../../log/engine.js';
-import { type EventLog, refuseDropped } from '../../log/event-log.js';
+import { bytesOf, type WriteOp } from '../../log/engine/engine.js';
 import {
   baseKey,
   metaKey,
@@ -12,7 +11,8 @@ import {
   rangeOfPrefix,
   sessionPrefix,
   versionPrefix,
-} from '../../log/keys.js';
+} from '../../log/engine/keys.js';
+import { type EventLog, refuseDropped } from '../../log/event-log.js';
 import {
   checkedRecords,
   chunkBytesMax,

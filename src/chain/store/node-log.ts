@@ -1,11 +1,11 @@
 import { toHex } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { encoded } from '../../base/message-writer.js';
-import type { EventStore } from '../../flow/loop.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import { StoredFindings } from '../../gen/keychaindb/v1/store.js';
-import { put, type WriteOp } from '../../log/engine.js';
+import { put, type WriteOp } from '../../log/engine/engine.js';
 import type { EventLog } from '../../log/event-log.js';
+import type { EventStore } from '../../log/loop/loop.js';
 import { beginsAt } from '../ledger/epoch-ranges.js';
 import type { Ledger, StagedDeletion, StagedVersion } from '../ledger/ledger.js';
 import type { ChainEvent } from '../protocol/events.js';

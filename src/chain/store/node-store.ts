@@ -1,4 +1,3 @@
-import { fromState } from '../../auth/users.js';
 import { noBytes, toMapKey } from '../../base/bytes.js';
 import { KeychainError, leaveDamage } from '../../base/errors.js';
 import { encoded } from '../../base/message-writer.js';
@@ -17,8 +16,7 @@ import {
   Version,
 } from '../../gen/keychaindb/v1/log.js';
 import { StoredFindings } from '../../gen/keychaindb/v1/store.js';
-import { put, type WriteOp } from '../../log/engine.js';
-import type { EventLog } from '../../log/event-log.js';
+import { put, type WriteOp } from '../../log/engine/engine.js';
 import {
   leasePrefix,
   metaKey,
@@ -27,8 +25,10 @@ import {
   sessionPrefix,
   tokenPrefix,
   usersKey,
-} from '../../log/keys.js';
-import { missingRecord } from '../../log/record.js';
+} from '../../log/engine/keys.js';
+import { missingRecord } from '../../log/engine/record.js';
+import type { EventLog } from '../../log/event-log.js';
+import { fromState } from '../../model/auth/users.js';
 import { extend, holds } from '../ledger/epoch-ranges.js';
 import {
   emptyLedger,

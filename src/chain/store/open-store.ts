@@ -1,8 +1,8 @@
 import { leaveDamage } from '../../base/errors.js';
-import type { DataFolder } from '../../log/data-folder.js';
+import type { DataFolder } from '../../log/directory/data-folder.js';
+import { missingRecord, putSealed, unseal } from '../../log/engine/record.js';
 import type { EventLog } from '../../log/event-log.js';
 import { type Damage, damageOf, openLog } from '../../log/open-log.js';
-import { missingRecord, putSealed, unseal } from '../../log/record.js';
 import { mayKeepPart } from '../protocol/space.js';
 import { incompleteKey } from './base.js';
 import { convert, deleteOldLayout } from './legacy.js';

@@ -1,4 +1,3 @@
-import { toState, type Users } from '../../auth/users.js';
 import { fromMapKey, toMapKey } from '../../base/bytes.js';
 import { encoded } from '../../base/message-writer.js';
 import { AuthState } from '../../gen/keychaindb/v1/auth.js';
@@ -9,8 +8,15 @@ import {
   StoredLease,
   Version,
 } from '../../gen/keychaindb/v1/log.js';
-import { del, put, type WriteOp } from '../../log/engine.js';
-import { leaseKey, outcomeKey, sessionPrefix, tokenRecordKey, usersKey } from '../../log/keys.js';
+import { del, put, type WriteOp } from '../../log/engine/engine.js';
+import {
+  leaseKey,
+  outcomeKey,
+  sessionPrefix,
+  tokenRecordKey,
+  usersKey,
+} from '../../log/engine/keys.js';
+import { toState, type Users } from '../../model/auth/users.js';
 import type { StoreChanges } from '../ledger/ledger.js';
 
 const sessionsName = toMapKey(sessionPrefix);

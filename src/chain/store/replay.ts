@@ -1,8 +1,6 @@
 import { assert } from '../../base/assert.js';
 import { fromMapKey, toMapKey } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
-import { isIn, type NameRange } from '../../data/key-range.js';
-import type { KeyValue } from '../../data/key-value.js';
 import type {
   EntryId,
   Envelope,
@@ -10,7 +8,9 @@ import type {
   SnapshotRecord,
 } from '../../gen/keychaindb/v1/log.js';
 import type { LogBlock } from '../../log/block.js';
-import { parseVersionKey, versionPrefix } from '../../log/keys.js';
+import { parseVersionKey, versionPrefix } from '../../log/engine/keys.js';
+import { isIn, type NameRange } from '../../model/operations/key-range.js';
+import type { KeyValue } from '../../model/operations/key-value.js';
 import { commitThrough, emptyLedger, objectOf, sortExpired, stageBlock } from '../ledger/fold.js';
 import { entryOf, type Records, readWholeBase } from './base.js';
 import { ledgerAt, rememberRecord } from './node-store.js';

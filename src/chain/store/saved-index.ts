@@ -2,9 +2,9 @@ import { equalBytes, toMapKey } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { encoded, MessageWriter } from '../../base/message-writer.js';
 import { IndexChunk, type IndexedVersion, SavedIndex } from '../../gen/keychaindb/v1/store.js';
-import { put } from '../../log/engine.js';
+import { put } from '../../log/engine/engine.js';
+import { indexChunkKey, indexChunksOf, metaKey, rangeOfPrefix } from '../../log/engine/keys.js';
 import type { EventLog } from '../../log/event-log.js';
-import { indexChunkKey, indexChunksOf, metaKey, rangeOfPrefix } from '../../log/keys.js';
 import { deleteRecords } from './base.js';
 import type { KeyIndex } from './key-index.js';
 

@@ -2,16 +2,8 @@ import { equalBytes, fromMapKey, noBytes, toMapKey } from '../../base/bytes.js';
 import type { Clock } from '../../base/clock.js';
 import { isDamage, KeychainError, leaveDamage } from '../../base/errors.js';
 import { Pace } from '../../base/pace.js';
-import { type NameRange, rangeOfName } from '../../data/key-range.js';
 import { type EntryId, StoredWatermark } from '../../gen/keychaindb/v1/log.js';
-import { everything, type ScanRange } from '../../log/engine.js';
-import {
-  BlocksDropped,
-  type EventLog,
-  type LogBlock,
-  refuseDropped,
-  sameEntry,
-} from '../../log/event-log.js';
+import { everything, type ScanRange } from '../../log/engine/engine.js';
 import {
   afterKey,
   blockPrefix,
@@ -24,9 +16,17 @@ import {
   tokenPrefix,
   usersKey,
   versionsBetween,
-} from '../../log/keys.js';
-import { missingRecord, unseal } from '../../log/record.js';
+} from '../../log/engine/keys.js';
+import { missingRecord, unseal } from '../../log/engine/record.js';
+import {
+  BlocksDropped,
+  type EventLog,
+  type LogBlock,
+  refuseDropped,
+  sameEntry,
+} from '../../log/event-log.js';
 import { endsOfStored } from '../../log/stored-block.js';
+import { type NameRange, rangeOfName } from '../../model/operations/key-range.js';
 import { commitThrough, emptyLedger, sortExpired, stageBlock } from '../ledger/fold.js';
 import type { Ledger } from '../ledger/ledger.js';
 import {

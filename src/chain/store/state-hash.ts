@@ -1,12 +1,12 @@
 import { createHash } from 'node:crypto';
-import { noUsers, toState } from '../../auth/users.js';
 import { equalBytes, fromMapKey } from '../../base/bytes.js';
 import { encoded } from '../../base/message-writer.js';
-import type { KeyValue } from '../../data/key-value.js';
 import { AuthState } from '../../gen/keychaindb/v1/auth.js';
 import { type EntryId, type SnapshotRecord, StoredWatermark } from '../../gen/keychaindb/v1/log.js';
+import { metaPrefix, sessionPrefix, usersKey } from '../../log/engine/keys.js';
 import { BlocksDropped, type EventLog, origin, refuseDropped } from '../../log/event-log.js';
-import { metaPrefix, sessionPrefix, usersKey } from '../../log/keys.js';
+import { noUsers, toState } from '../../model/auth/users.js';
+import type { KeyValue } from '../../model/operations/key-value.js';
 import { emptyLedger } from '../ledger/fold.js';
 import type { Ledger } from '../ledger/ledger.js';
 import { rememberRecord, watermarkKey } from './node-store.js';

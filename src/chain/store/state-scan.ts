@@ -1,10 +1,7 @@
-import { noUsers } from '../../auth/users.js';
 import { fromMapKey, toMapKey } from '../../base/bytes.js';
 import type { Clock } from '../../base/clock.js';
 import { isDamage, KeychainError } from '../../base/errors.js';
-import type { OfKind, Subscribers } from '../../flow/subscribers.js';
 import type { EntryId } from '../../gen/keychaindb/v1/log.js';
-import { type EventLog, type LogBlock, sameEntry } from '../../log/event-log.js';
 import {
   afterKey,
   endOfPrefix,
@@ -18,7 +15,10 @@ import {
   tokenPrefix,
   tokenRecordKey,
   usersKey,
-} from '../../log/keys.js';
+} from '../../log/engine/keys.js';
+import { type EventLog, type LogBlock, sameEntry } from '../../log/event-log.js';
+import type { OfKind, Subscribers } from '../../log/loop/subscribers.js';
+import { noUsers } from '../../model/auth/users.js';
 import { revisionBefore } from '../ledger/fold.js';
 import {
   type AskedRange,

@@ -1,15 +1,15 @@
 import { noBytes, toMapKey } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
-import { type KeyRange, type NameRange, namesOf } from '../../data/key-range.js';
-import type { Entry, StoredKeys } from '../../data/key-state.js';
-import type { KeyValue } from '../../data/key-value.js';
+import { type KeyRange, type NameRange, namesOf } from '../../model/operations/key-range.js';
+import type { Entry, StoredKeys } from '../../model/operations/key-state.js';
+import type { KeyValue } from '../../model/operations/key-value.js';
 import type {
   EncodedPage,
   KeyVersion,
   Page,
   PageOptions,
   StateKeys,
-} from '../../data/state-read.js';
+} from '../../model/operations/state-read.js';
 import { noRow, type Row } from './key-index.js';
 import { damaged, keyOf, type Located, type Purpose, type VersionStore } from './version-store.js';
 

@@ -1,15 +1,15 @@
 import { lengthOf, noBytes } from '../../base/bytes.js';
 import { encoded, encodedInPieces } from '../../base/message-writer.js';
-import { type NameRange, namesOf } from '../../data/key-range.js';
-import type { KeyValue } from '../../data/key-value.js';
-import { deletedRangesOf } from '../../data/records.js';
 import { type SnapshotRecord, StoredObject, type Version } from '../../gen/keychaindb/v1/log.js';
 import { KeyValue as WireKeyValue } from '../../gen/mvccpb/kv.js';
 import type { LogBlock } from '../../log/block.js';
-import { type Put, put, type WriteOp } from '../../log/engine.js';
-import { objectKey, objectPrefix, rangeDeletionKey, versionKey } from '../../log/keys.js';
-import { encodeSealed, sealPieces, valueIn } from '../../log/record.js';
+import { type Put, put, type WriteOp } from '../../log/engine/engine.js';
+import { objectKey, objectPrefix, rangeDeletionKey, versionKey } from '../../log/engine/keys.js';
+import { encodeSealed, sealPieces, valueIn } from '../../log/engine/record.js';
 import type { VersionRecord } from '../../log/stored-block.js';
+import { type NameRange, namesOf } from '../../model/operations/key-range.js';
+import type { KeyValue } from '../../model/operations/key-value.js';
+import { deletedRangesOf } from '../../model/operations/records.js';
 import { decodeEntry } from '../ledger/fold.js';
 import type { StagedEntry, StagedVersion } from '../ledger/ledger.js';
 

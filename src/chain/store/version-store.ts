@@ -1,12 +1,9 @@
 import { copyOf, fromMapKey, lengthOf, toMapKey } from '../../base/bytes.js';
 import { KeychainError, leaveDamage } from '../../base/errors.js';
 import { RunningReads } from '../../base/running-reads.js';
-import type { NameRange } from '../../data/key-range.js';
-import type { KeyValue } from '../../data/key-value.js';
 import type { Version } from '../../gen/keychaindb/v1/log.js';
 import type { SavedIndex } from '../../gen/keychaindb/v1/store.js';
-import { type BlobAddress, del, put, type WriteOp } from '../../log/engine.js';
-import type { EventLog } from '../../log/event-log.js';
+import { type BlobAddress, del, put, type WriteOp } from '../../log/engine/engine.js';
 import {
   indexChunksOf,
   indexPrefix,
@@ -19,9 +16,12 @@ import {
   versionKey,
   versionKeys,
   versionsBetween,
-} from '../../log/keys.js';
+} from '../../log/engine/keys.js';
+import { checksumBytes, nameOf, unseal } from '../../log/engine/record.js';
+import type { EventLog } from '../../log/event-log.js';
 import type { WantedVersion } from '../../log/read-versions.js';
-import { checksumBytes, nameOf, unseal } from '../../log/record.js';
+import type { NameRange } from '../../model/operations/key-range.js';
+import type { KeyValue } from '../../model/operations/key-value.js';
 import { tombstone } from '../ledger/fold.js';
 import type { StagedVersion } from '../ledger/ledger.js';
 import { deleteRecords } from './base.js';

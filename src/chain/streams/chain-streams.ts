@@ -2,7 +2,6 @@ import { afterTurn, type Clock } from '../../base/clock.js';
 import { isDamage, KeychainError } from '../../base/errors.js';
 import { Pace } from '../../base/pace.js';
 import { RareNotice } from '../../base/rare-notice.js';
-import type { OfKind, Subscribers } from '../../flow/subscribers.js';
 import type { FollowAck, FollowDown, FollowUp } from '../../gen/keychaindb/v1/chain.js';
 import type { EntryId, SnapshotChunk, TransferProgress } from '../../gen/keychaindb/v1/log.js';
 import { decodeBlock } from '../../log/block.js';
@@ -13,8 +12,9 @@ import {
   origin,
   sameEntry,
 } from '../../log/event-log.js';
-import type { Channel, ChannelHandler, Dialer } from '../../wire/channel.js';
-import { pings } from '../../wire/pings.js';
+import type { OfKind, Subscribers } from '../../log/loop/subscribers.js';
+import type { Channel, ChannelHandler, Dialer } from '../../rpc/streams/channel.js';
+import { pings } from '../../rpc/streams/pings.js';
 import { downMessage, feedEnd } from '../protocol/downstream.js';
 import type { ChainEffect, ChainInput } from '../protocol/inputs.js';
 import type { NodeState } from '../protocol/state.js';

@@ -1,4 +1,4 @@
-import type { Channel, Dialer } from '../../wire/channel.js';
+import type { Channel, Dialer } from '../../rpc/streams/channel.js';
 
 /** One outgoing stream for each address. It is dialed when it is needed, also after it has closed. */
 export class DialedStreams<Out, In> {

@@ -3,7 +3,7 @@ import type { Pace } from '../../base/pace.js';
 import type { CatchUp, FollowDown } from '../../gen/keychaindb/v1/chain.js';
 import type { EntryId, SnapshotChunk } from '../../gen/keychaindb/v1/log.js';
 import type { EventLog, LogBlock, LogCursor } from '../../log/event-log.js';
-import type { Channel } from '../../wire/channel.js';
+import type { Channel } from '../../rpc/streams/channel.js';
 
 /** Unacknowledged bytes on one link before the sender waits. */
 export const linkWindowBytesMax = memoryBounds.link.each;

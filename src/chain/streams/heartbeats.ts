@@ -1,7 +1,7 @@
 import { type Cancel, type Clock, every } from '../../base/clock.js';
 import { Lateness } from '../../base/lateness.js';
 import type { CoordinatorPush, NodeHeartbeat } from '../../gen/keychaindb/v1/coordinator.js';
-import type { Dialer } from '../../wire/channel.js';
+import type { Dialer } from '../../rpc/streams/channel.js';
 import { DialedStreams } from './dialed-streams.js';
 
 /**

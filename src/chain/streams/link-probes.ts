@@ -8,8 +8,8 @@ import {
   MemberState,
   type View,
 } from '../../gen/keychaindb/v1/coordinator.js';
-import type { Acceptor, Channel, Dialer } from '../../wire/channel.js';
-import { isServing } from '../../wire/members.js';
+import { isServing } from '../../model/view.js';
+import type { Acceptor, Channel, Dialer } from '../../rpc/streams/channel.js';
 import { LinkHealth } from '../protocol/link-health.js';
 import type { NodeState } from '../protocol/state.js';
 import { everyoneIn, fedOf, nameKey, servesIn } from '../protocol/views.js';

@@ -8,9 +8,14 @@ import type {
   SnapshotRecord,
   TransferProgress,
 } from '../../gen/keychaindb/v1/log.js';
+import {
+  afterKey,
+  parseVersionKey,
+  versionPrefix,
+  versionsBetween,
+} from '../../log/engine/keys.js';
+import { unseal, valueIn } from '../../log/engine/record.js';
 import { type EventLog, refuseDropped } from '../../log/event-log.js';
-import { afterKey, parseVersionKey, versionPrefix, versionsBetween } from '../../log/keys.js';
-import { unseal, valueIn } from '../../log/record.js';
 import { cutAfter } from '../ledger/epoch-ranges.js';
 import { chunkOf, entryOf, inChunks, readWholeBase, revisionOfBase } from '../store/base.js';
 import { isKept, referenceTo } from '../store/kept-part.js';

@@ -1,8 +1,8 @@
 import type { Cancel, Clock } from '../../base/clock.js';
 import { HopRecord } from '../../gen/keychaindb/v1/log.js';
-import type { WriteOp } from '../../log/engine.js';
+import type { WriteOp } from '../../log/engine/engine.js';
+import { hopKey, hopPrefix, numberOf } from '../../log/engine/keys.js';
 import type { EventLog } from '../../log/event-log.js';
-import { hopKey, hopPrefix, numberOf } from '../../log/keys.js';
 
 /** Hop records that a node keeps on its disk. */
 const hopRecordsMax = 16_384;

@@ -1,11 +1,12 @@
 import { noBytes, toMapKey } from '../../base/bytes.js';
 import type { Cancel, Clock } from '../../base/clock.js';
 import { reasonStatus } from '../../base/errors.js';
-import { revisionIn } from '../../data/lookup.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { OperationResult } from '../../gen/keychaindb/v1/kv.js';
 import type { EntryId, Envelope, HopRecord, RequestId } from '../../gen/keychaindb/v1/log.js';
 import type { EventLog, LogBlock } from '../../log/event-log.js';
+import { revisionIn } from '../../model/operations/lookup.js';
+import { contextOf, isSampled, parentIdOf, traceIdOf } from '../../rpc/streams/trace-context.js';
 import {
   placeAttributes,
   type Span,
@@ -23,7 +24,6 @@ import {
   type WriteSpanOptions,
   writeSpans,
 } from '../../telemetry/write-spans.js';
-import { contextOf, isSampled, parentIdOf, traceIdOf } from '../../wire/trace-context.js';
 import { indexOf, revisionOf } from '../ledger/fold.js';
 import type { ChainEvent } from '../protocol/events.js';
 import type { NodeState } from '../protocol/state.js';

@@ -1,5 +1,5 @@
-import { isIn } from '../../data/key-range.js';
-import type { WatchedKeys } from '../../data/watch.js';
+import { isIn } from '../../model/operations/key-range.js';
+import type { WatchedKeys } from '../../model/operations/watch.js';
 
 /** Finds the watches of a key. Ranges that are no prefixes are looked at one by one: few clients watch such ranges. */
 export class KeyWatches<Watch extends { readonly keys: WatchedKeys; readonly previous?: boolean }> {

@@ -1,12 +1,17 @@
 import { toMapKey } from '../../base/bytes.js';
-import { changesKey, deletedRangesOf, type Write, writesOf } from '../../data/records.js';
-import type { WatchedKeys } from '../../data/watch.js';
 import {
   ChainRecord,
   type DeletedRange,
   type EntryId,
   type Envelope,
 } from '../../gen/keychaindb/v1/log.js';
+import {
+  changesKey,
+  deletedRangesOf,
+  type Write,
+  writesOf,
+} from '../../model/operations/records.js';
+import type { WatchedKeys } from '../../model/operations/watch.js';
 import { revisionOf } from '../ledger/fold.js';
 import type { KeyWatches } from './key-watches.js';
 

@@ -1,11 +1,11 @@
 import { badRequest, type KeychainError } from '../../base/errors.js';
-import type { OperationLimits } from '../../data/limits.js';
-import { checkWatch, watchedKeys } from '../../data/watch.js';
 import type { WatchRequest, WatchResponse, WatchStart } from '../../gen/keychaindb/v1/kv.js';
-import type { Channel, ChannelHandler } from '../../wire/channel.js';
-import type { WatchMemory } from '../../wire/send-window.js';
-import { noChanges, type WatchPart } from '../../wire/watch-parts.js';
-import { WatchSender } from '../../wire/watch-sender.js';
+import type { OperationLimits } from '../../model/operations/limits.js';
+import { checkWatch, watchedKeys } from '../../model/operations/watch.js';
+import type { Channel, ChannelHandler } from '../../rpc/streams/channel.js';
+import type { WatchMemory } from '../../rpc/streams/send-window.js';
+import { noChanges, type WatchPart } from '../../rpc/streams/watch-parts.js';
+import { WatchSender } from '../../rpc/streams/watch-sender.js';
 import type { ClientWatch, Reader } from './feed.js';
 
 export interface WatchStreamOptions {

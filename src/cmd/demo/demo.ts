@@ -21,7 +21,7 @@ import { Connections } from '../../net/dial/connections.js';
 import { dialGrpc } from '../../net/dial/legacy.js';
 import { freePorts } from '../../net/socket/free-ports.js';
 import { clientConnector } from '../../net/tls/secure-connector.js';
-import type { ClusterVerbs } from '../../retry/cluster-verbs.js';
+import type { ClusterVerbs } from '../../rpc/retry/cluster-verbs.js';
 import type { DemoFlags } from '../flags/role-flags.js';
 import { ownName } from '../terminal/local-processes.js';
 import { table } from '../terminal/output.js';

@@ -1,5 +1,5 @@
 import { InvalidArgumentError } from 'commander';
-import type { RestoreTarget } from '../../archive/restore.js';
+import type { RestoreTarget } from '../../copy/archive/restore.js';
 import { durationTo, isBareNumber, wholeNumber, zonedTime } from './parsers.js';
 
 const keyFlags = {

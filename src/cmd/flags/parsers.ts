@@ -3,7 +3,7 @@ import { endpointOf, isWildcard } from '../../base/address.js';
 import { durationIn, switchIn } from '../../base/typed-values.js';
 import { parseZonedTime } from '../../base/zoned-time.js';
 import { wrongId } from '../../coordinator/registry/member-name.js';
-import { integerOf } from '../../data/branch.js';
+import { integerOf } from '../../model/operations/branch.js';
 
 /* The values of flags and arguments. Each parser throws InvalidArgumentError, and says what it wants. */
 

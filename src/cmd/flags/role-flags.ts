@@ -11,7 +11,7 @@ import { slowMemberMsDefault, timingDefault } from '../../base/timing.js';
 import { comparePaceDefault } from '../../chain/protocol/comparison.js';
 import { logBoundsDefault } from '../../chain/protocol/limits.js';
 import { compactionShareDefault } from '../../chain/store/limits.js';
-import { txnOperationsMax, txnPartsMax } from '../../data/txn-check.js';
+import { txnOperationsMax, txnPartsMax } from '../../model/operations/txn-check.js';
 import { keptEntriesDefault, snapshotEntriesDefault } from '../../raft/limits.js';
 import { logLevels } from '../../telemetry/log-levels.js';
 import { archiveFlags, foundingFlags } from './archive-flags.js';

@@ -1,9 +1,9 @@
-import type { ArchiveConfig } from '../../archive/archiver.js';
-import { foundingGuard, foundWithWarning } from '../../archive/founding.js';
-import { openArchive } from '../../archive/open.js';
-import { shippingLimits } from '../../archive/shipping.js';
-import { watchForRestore } from '../../backup/restore-mark.js';
 import { KeychainError } from '../../base/errors.js';
+import type { ArchiveConfig } from '../../copy/archive/archiver.js';
+import { foundingGuard, foundWithWarning } from '../../copy/archive/founding.js';
+import { openArchive } from '../../copy/archive/open.js';
+import { shippingLimits } from '../../copy/archive/shipping.js';
+import { watchForRestore } from '../../copy/backup/restore-mark.js';
 import type { CoordinatorConfig } from '../../server/config.js';
 import type { Host } from '../../server/host.js';
 import type { archiveFlags } from '../flags/archive-flags.js';

@@ -9,12 +9,12 @@ import {
   type Identity,
   makeFolder,
   readIdentity,
-} from '../../log/data-folder.js';
-import { storeBytes } from '../../log/disk-space.js';
-import { watchFolder } from '../../log/folder-watch.js';
-import { markToEmpty, markToRestore } from '../../log/open-database.js';
-import { openEngine, RocksEngine } from '../../log/rocks-engine.js';
-import { copiesIn, deleteCopy, setAside } from '../../log/set-aside.js';
+} from '../../log/directory/data-folder.js';
+import { watchFolder } from '../../log/directory/folder-watch.js';
+import { copiesIn, deleteCopy, setAside } from '../../log/directory/set-aside.js';
+import { storeBytes } from '../../log/engine/disk-space.js';
+import { markToEmpty, markToRestore } from '../../log/engine/open-database.js';
+import { openEngine, RocksEngine } from '../../log/engine/rocks-engine.js';
 import { isBlankStore } from '../../server/admission.js';
 import type { Directories } from '../../server/host.js';
 import type { Logger } from '../../telemetry/log.js';

@@ -1,11 +1,11 @@
-import { shown } from '../../../tools/log/text.js';
 import { authJson } from '../../api/json/auth-json.js';
-import { keyAlone } from '../../auth/need.js';
 import { equalBytes, noBytes } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
+import { shown } from '../../base/output-text.js';
 import { decodeText, readTextFile } from '../../base/text-file.js';
 import type { AccessName, PermittedKeys } from '../../client/client.js';
 import { Access, type Permission, type Role } from '../../gen/keychaindb/v1/auth.js';
+import { keyAlone } from '../../model/auth/need.js';
 import type { FlagsOf } from '../flags/command.js';
 import { group } from '../flags/command.js';
 import { isStdin, passwordFrom, readStdin } from '../terminal/input.js';
@@ -163,7 +163,9 @@ export const auth = group('auth', 'Turn access control on or off.', [
     },
     async run({ auth }, { file }, flags) {
       const { parseConfig } = await import('../flags/config-settings.js');
-      const { applyAccounts, declaredAccounts } = await import('../../import/declared-accounts.js');
+      const { applyAccounts, declaredAccounts } = await import(
+        '../../copy/import/declared-accounts.js'
+      );
       const text = isStdin(file)
         ? decodeText(await readStdin('the users'), 'stdin')
         : readTextFile(file, file);

@@ -9,8 +9,8 @@ import { clusterVerbs } from '../../client/cluster-verbs.js';
 import { tcpProber } from '../../net/dial/probe.js';
 import { isPem } from '../../net/tls/certificates.js';
 import { clientConnector, type SecureConnector } from '../../net/tls/secure-connector.js';
-import type { ClusterVerbs } from '../../retry/cluster-verbs.js';
-import type { Prober } from '../../wire/probe.js';
+import type { ClusterVerbs } from '../../rpc/retry/cluster-verbs.js';
+import type { Prober } from '../../rpc/streams/probe.js';
 import type {
   ArgumentsOf,
   ArgumentTable,

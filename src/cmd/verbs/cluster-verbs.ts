@@ -1,11 +1,11 @@
 import { membersJson, statusJson } from '../../api/json/json.js';
-import { encodeSnapshot, saveNew } from '../../backup/cluster-snapshot.js';
 import { say } from '../../base/terminal-text.js';
 import type { ChangeOptions, KeychainClient } from '../../client/client.js';
 import { targetCopies } from '../../coordinator/registry/min-copies.js';
+import { encodeSnapshot, saveNew } from '../../copy/backup/cluster-snapshot.js';
 import type { CoordinatorStatus, View } from '../../gen/keychaindb/v1/coordinator.js';
 import { MemberState } from '../../gen/keychaindb/v1/coordinator.js';
-import { removeServer } from '../../retry/remove-server.js';
+import { removeServer } from '../../rpc/retry/remove-server.js';
 import { stateName } from '../../telemetry/view-spans.js';
 import type { FlagsOf } from '../flags/command.js';
 import { command, group } from '../flags/command.js';
@@ -242,7 +242,7 @@ export const cluster = group('cluster', 'List and change the coordinators.', [
       },
     },
     async run(_, flags) {
-      const { restoreCluster } = await import('../../backup/restore-coordinator.js');
+      const { restoreCluster } = await import('../../copy/backup/restore-coordinator.js');
       await checkOwner(flags.dataDir);
       say(await restoreCluster(flags));
       sayOwner(flags.dataDir, flags.id);

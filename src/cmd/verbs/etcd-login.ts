@@ -1,7 +1,7 @@
 import { systemClock } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
 import { say } from '../../base/terminal-text.js';
-import type { EtcdAddress } from '../../import/etcd-connection.js';
+import type { EtcdAddress } from '../../copy/import/etcd-connection.js';
 import { Certificates } from '../../net/tls/certificates.js';
 import type { FlagsOf } from '../flags/command.js';
 import { passwordFrom } from '../terminal/input.js';

@@ -1,17 +1,22 @@
 import { statSync } from 'node:fs';
-import { shown } from '../../../tools/log/text.js';
-import type { Imported } from '../../backup/import-lines.js';
-import { lineOf } from '../../backup/key-line.js';
 import { systemClock } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
 import { exitCodes } from '../../base/exit-codes.js';
+import { shown } from '../../base/output-text.js';
 import { Progress as ProgressBar } from '../../base/progress.js';
 import { say } from '../../base/terminal-text.js';
 import { decodeLines, openToRead } from '../../base/text-file.js';
 import type { KeychainClient } from '../../client/client.js';
-import type { CopiedAccounts } from '../../import/accounts.js';
-import { EtcdSource } from '../../import/etcd-source.js';
-import { type ImportEnd, importFrom, type Progress, type Report } from '../../import/import.js';
+import type { Imported } from '../../copy/backup/import-lines.js';
+import { lineOf } from '../../copy/backup/key-line.js';
+import type { CopiedAccounts } from '../../copy/import/accounts.js';
+import { EtcdSource } from '../../copy/import/etcd-source.js';
+import {
+  type ImportEnd,
+  importFrom,
+  type Progress,
+  type Report,
+} from '../../copy/import/import.js';
 import type { FlagsOf } from '../flags/command.js';
 import { hostPorts } from '../flags/parsers.js';
 import { claimStdin, isStdin } from '../terminal/input.js';
@@ -87,7 +92,7 @@ async function importFile(
     // The total is an estimate, from the share of the file that was read.
     bar.at(done, size > 0 ? Math.ceil((done * size) / input.bytesRead) : undefined);
   };
-  const { importLines } = await import('../../backup/import-lines.js');
+  const { importLines } = await import('../../copy/backup/import-lines.js');
   const imported = await importLines({ name, lines, client, overwrite: flags.overwrite, progress });
   if (flags.output === 'json') print(JSON.stringify(imported));
   const { written, equal, kept, leased } = imported;

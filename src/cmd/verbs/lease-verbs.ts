@@ -1,4 +1,3 @@
-import { shown } from '../../../tools/log/text.js';
 import {
   getLeaseJson,
   grantLeaseJson,
@@ -7,10 +6,11 @@ import {
   putJson,
 } from '../../api/json/json.js';
 import { KeychainError } from '../../base/errors.js';
+import { shown } from '../../base/output-text.js';
 import { say } from '../../base/terminal-text.js';
 import type { KeychainClient } from '../../client/client.js';
-import { ttlSecondsMax } from '../../data/lease.js';
 import type { LeaseStatus } from '../../gen/keychaindb/v1/kv.js';
+import { ttlSecondsMax } from '../../model/operations/lease.js';
 import type { CommandSpec } from '../flags/command.js';
 import { isBareNumber, millisecondsOf, wholeNumber } from '../flags/parsers.js';
 import { print, table, terminalWidth } from '../terminal/output.js';

@@ -4,7 +4,7 @@ import type { LogIo } from '../../../tools/log/verb.js';
 import { fromBase64 } from '../../api/json/json.js';
 import { fromHex } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
-import { parseTraceId } from '../../wire/trace-context.js';
+import { parseTraceId } from '../../rpc/streams/trace-context.js';
 import { archiveReadFlags } from '../flags/archive-flags.js';
 import type { FlagsOf } from '../flags/command.js';
 import { command, group } from '../flags/command.js';

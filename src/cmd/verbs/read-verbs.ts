@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
-import { shown, textOrNot } from '../../../tools/log/text.js';
 import { changesJson, getJson, keyVersionJson, rangeEntryJson } from '../../api/json/json.js';
 import { KeychainError } from '../../base/errors.js';
+import { shown, textOrNot } from '../../base/output-text.js';
 import { escaped, say, textFor } from '../../base/terminal-text.js';
 import type {
   KeyChange,
@@ -12,7 +12,7 @@ import type {
   ReadOptions,
   WatchOptions,
 } from '../../client/client.js';
-import type { KeysInOrder } from '../../data/transaction.js';
+import type { KeysInOrder } from '../../model/operations/transaction.js';
 import type { FlagsOf } from '../flags/command.js';
 import { wholeNumber } from '../flags/parsers.js';
 import { shellCall } from '../terminal/input.js';

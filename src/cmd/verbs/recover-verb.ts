@@ -1,4 +1,3 @@
-import { copyLocalState } from '../../backup/local-copy.js';
 import { equalBytes, toHex } from '../../base/bytes.js';
 import { every, pause, systemClock } from '../../base/clock.js';
 import { isUnanswered, KeychainError } from '../../base/errors.js';
@@ -6,6 +5,7 @@ import { firstReleaseWith } from '../../base/legacy.js';
 import { Progress } from '../../base/progress.js';
 import { say } from '../../base/terminal-text.js';
 import type { KeychainClient } from '../../client/client.js';
+import { copyLocalState } from '../../copy/backup/local-copy.js';
 import { CoordinatorService } from '../../gen/keychaindb/v1/coordinator.js';
 import { type RecoveryPlan, RecoveryService } from '../../gen/keychaindb/v1/recovery.js';
 import { SocketNetwork } from '../../net/dial/network.js';

@@ -8,21 +8,6 @@ import {
 } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
-import type { Continuation } from '../../backup/continuation.js';
-import { continuationOf } from '../../backup/continuation.js';
-import type { CopyOptions } from '../../backup/copy.js';
-import { copyState, readShareDefault } from '../../backup/copy.js';
-import type { EtcdFileOptions } from '../../backup/etcd-snapshot.js';
-import { copyLocalState } from '../../backup/local-copy.js';
-import { type Restored, type RestoreOptions, restoreSnapshot } from '../../backup/restore.js';
-import {
-  isStream,
-  readSnapshot,
-  sendSnapshot,
-  statusOf,
-  statusOfStream,
-  writeSnapshot,
-} from '../../backup/snapshot-file.js';
 import { toHex } from '../../base/bytes.js';
 import { systemClock } from '../../base/clock.js';
 import { isDamage, KeychainError } from '../../base/errors.js';
@@ -31,6 +16,21 @@ import { Progress } from '../../base/progress.js';
 import { systemRandom } from '../../base/random.js';
 import { commandLine, option, quoted } from '../../base/shell-command.js';
 import { say } from '../../base/terminal-text.js';
+import type { Continuation } from '../../copy/backup/continuation.js';
+import { continuationOf } from '../../copy/backup/continuation.js';
+import type { CopyOptions } from '../../copy/backup/copy.js';
+import { copyState, readShareDefault } from '../../copy/backup/copy.js';
+import type { EtcdFileOptions } from '../../copy/backup/etcd-snapshot.js';
+import { copyLocalState } from '../../copy/backup/local-copy.js';
+import { type Restored, type RestoreOptions, restoreSnapshot } from '../../copy/backup/restore.js';
+import {
+  isStream,
+  readSnapshot,
+  sendSnapshot,
+  statusOf,
+  statusOfStream,
+  writeSnapshot,
+} from '../../copy/backup/snapshot-file.js';
 import type { SnapshotBegin, SnapshotEnd } from '../../gen/keychaindb/v1/backup.js';
 import type { FlagsOf } from '../flags/command.js';
 import { command, type Exit, group } from '../flags/command.js';

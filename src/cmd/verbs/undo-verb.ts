@@ -1,14 +1,14 @@
-import { textOrHex } from '../../../tools/log/text.js';
 import { fromBase64 } from '../../api/json/json.js';
-import { readerOutageMs } from '../../archive/archive.js';
 import { toBase64, toHex } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { exitCodes } from '../../base/exit-codes.js';
+import { textOrHex } from '../../base/output-text.js';
 import { counted, Progress } from '../../base/progress.js';
 import { option, quoted } from '../../base/shell-command.js';
 import { escaped, say } from '../../base/terminal-text.js';
 import type { KeychainClient } from '../../client/client.js';
-import { atOnce } from '../../import/at-once.js';
+import { readerOutageMs } from '../../copy/archive/archive.js';
+import { atOnce } from '../../copy/import/at-once.js';
 import {
   clockAheadMs,
   type Moment,
@@ -16,9 +16,9 @@ import {
   type StateAt,
   targetOf,
   wasWrittenAfter,
-} from '../../undo/cluster.js';
-import { differenceOf } from '../../undo/difference.js';
-import { StoredBatches } from '../../undo/stored-batches.js';
+} from '../../copy/undo/cluster.js';
+import { differenceOf } from '../../copy/undo/difference.js';
+import { StoredBatches } from '../../copy/undo/stored-batches.js';
 import {
   applyBatch,
   type Batch,
@@ -28,7 +28,7 @@ import {
   type State,
   type Step,
   sparingDeletions,
-} from '../../undo/undo.js';
+} from '../../copy/undo/undo.js';
 import { archiveReadFlags } from '../flags/archive-flags.js';
 import type { FlagsOf } from '../flags/command.js';
 import { pastTime, wholeNumber } from '../flags/parsers.js';
@@ -185,8 +185,8 @@ async function readPast(
     say(`${message}; reading the archive`);
   }
   if (url === undefined) throw new KeychainError('BAD_REQUEST', '--timeline needs --archive');
-  const { openArchive } = await import('../../archive/open.js');
-  const { readKeys } = await import('../../archive/reader.js');
+  const { openArchive } = await import('../../copy/archive/open.js');
+  const { readKeys } = await import('../../copy/archive/reader.js');
   const clusterId = toHex((await client.members({ stale: true })).clusterId);
   const archive = await openArchive({ archive: url, archiveKeyFile });
   return readKeys(archive.with({ outageMs: readerOutageMs, notice: say }), {

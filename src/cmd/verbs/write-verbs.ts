@@ -1,8 +1,8 @@
 import { InvalidArgumentError } from 'commander';
-import { textOrHex } from '../../../tools/log/text.js';
 import { compactJson, deleteJson, putJson, rangeEntryJson } from '../../api/json/json.js';
 import { transactionOf, txnJson } from '../../api/json/txn-json.js';
 import { KeychainError } from '../../base/errors.js';
+import { textOrHex } from '../../base/output-text.js';
 import { decodeText } from '../../base/text-file.js';
 import type {
   KeychainClient,
@@ -11,7 +11,7 @@ import type {
   TxnResponse,
   TxnResult,
 } from '../../client/client.js';
-import type { KeysInOrder, TxnStep } from '../../data/transaction.js';
+import type { KeysInOrder, TxnStep } from '../../model/operations/transaction.js';
 import {
   integer,
   isBareNumber,

@@ -35,7 +35,7 @@ export function queuesAmong(keys: readonly LeasedKey[]): readonly Queue[] {
     .map(([name, contenders]) => ({ name, contenders, nested: nested.get(name) }));
 }
 
-/** How many may hold a lock, according to the value of a contender. The contenders of a semaphore state the number (src/locks). */
+/** How many may hold a lock, according to the value of a contender. The contenders of a semaphore state the number (src/model/locks). */
 export function holdersIn(value: string): number {
   return Number(/^semaphore:(\d+)$/.exec(value)?.[1] ?? 1);
 }

@@ -1,6 +1,6 @@
 import { useState } from 'preact/hooks';
 import { commandLine, option } from '../../base/shell-command.js';
-import { differenceOf } from '../../undo/difference.js';
+import { differenceOf } from '../../copy/undo/difference.js';
 import {
   applyBatch,
   type Batch,
@@ -10,7 +10,7 @@ import {
   Plan,
   type Step,
   sparingDeletions,
-} from '../../undo/undo.js';
+} from '../../copy/undo/undo.js';
 import { keyOf, keyText, toBase64 } from '../model/key-text.js';
 import { useAction, useAsked } from './asked.js';
 import { ErrorNote } from './login.js';

@@ -1,5 +1,5 @@
 import { keyAfter } from '../../base/key-order.js';
-import type { KeyEntry, Target } from '../../undo/undo.js';
+import type { KeyEntry, Target } from '../../copy/undo/undo.js';
 import { endOfPrefix, type KeysPage, levelOf, type Row } from '../model/folders.js';
 import { fromBase64, keyOf, keyText, percentEncoded, toBase64 } from '../model/key-text.js';
 import { type KeyRange, rangesWithin } from '../model/rights.js';

@@ -6,7 +6,7 @@ import {
   type NodeHeartbeat,
   type View,
 } from '../../gen/keychaindb/v1/coordinator.js';
-import { isEligible, isShort, servingOf } from '../../wire/members.js';
+import { isEligible, isShort, servingOf } from '../../model/view.js';
 import { isUnreadable } from './evidence.js';
 import { heldForMs } from './flapping.js';
 import { copiesToKeep } from './limits.js';

@@ -1,7 +1,6 @@
 import { unreachable } from '../../base/assert.js';
 import { noBytes } from '../../base/bytes.js';
 import type { Timing } from '../../base/timing.js';
-import type { Decision } from '../../flow/loop.js';
 import {
   type CoordinatorPush,
   MemberState,
@@ -9,8 +8,9 @@ import {
   type RegistryCommand,
   type View,
 } from '../../gen/keychaindb/v1/coordinator.js';
-import { servingOf } from '../../wire/members.js';
-import type { ProbeAnswer } from '../../wire/probe.js';
+import type { Decision } from '../../log/loop/loop.js';
+import { servingOf } from '../../model/view.js';
+import type { ProbeAnswer } from '../../rpc/streams/probe.js';
 import { highestIncarnation } from '../registry/registry-state.js';
 import { noteJoins } from './admission.js';
 import { detect, isSteady, newProcess } from './detector.js';

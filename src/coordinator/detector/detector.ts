@@ -8,7 +8,7 @@ import {
   type RegistryCommand,
   type View,
 } from '../../gen/keychaindb/v1/coordinator.js';
-import { isEligible, isShort, mayReinstate } from '../../wire/members.js';
+import { isEligible, isShort, mayReinstate } from '../../model/view.js';
 import { isChainFull, mayShareAddress, whyFull } from '../registry/member-name.js';
 import { highestIncarnation, type RegistryState } from '../registry/registry-state.js';
 import { Admission } from './admission.js';

@@ -7,7 +7,7 @@ import {
   type NodeHeartbeat,
   type View,
 } from '../../gen/keychaindb/v1/coordinator.js';
-import { isServing, isShort, servingOf } from '../../wire/members.js';
+import { isServing, isShort, servingOf } from '../../model/view.js';
 import { copiesToKeep } from './limits.js';
 
 /*

@@ -1,6 +1,6 @@
 import type { Timing } from '../../base/timing.js';
 import { type Member, MemberState, type View } from '../../gen/keychaindb/v1/coordinator.js';
-import type { ProbeAnswer } from '../../wire/probe.js';
+import type { ProbeAnswer } from '../../rpc/streams/probe.js';
 
 /** A process that is probed: its kernel is asked whether the process is there. All times are monotonic milliseconds. */
 export interface Probed {

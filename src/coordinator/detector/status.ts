@@ -6,7 +6,7 @@ import {
   type NodeStatus,
   type View,
 } from '../../gen/keychaindb/v1/coordinator.js';
-import { mayReinstate } from '../../wire/members.js';
+import { mayReinstate } from '../../model/view.js';
 import type { RegistryState } from '../registry/registry-state.js';
 import { heldForMs } from './flapping.js';
 import { releaseOf } from './legacy.js';

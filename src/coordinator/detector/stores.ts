@@ -1,5 +1,5 @@
 import { type Member, MemberState, type View } from '../../gen/keychaindb/v1/coordinator.js';
-import { servingOf } from '../../wire/members.js';
+import { servingOf } from '../../model/view.js';
 import type { RegistryState } from '../registry/registry-state.js';
 import { copiesToKeep } from './limits.js';
 import { whyOlderCopy } from './older-copy.js';

@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.js';
 import { type Member, MemberState, type View } from '../../gen/keychaindb/v1/coordinator.js';
-import { isShort, servingOf } from '../../wire/members.js';
+import { isShort, servingOf } from '../../model/view.js';
 
 /** Invariant 11 of docs/protocol.md: what a view is, and what one change may do to it. */
 export function assertView(before: View, after: View): void {

@@ -1,5 +1,5 @@
 import type { EligibleStore, View } from '../../gen/keychaindb/v1/coordinator.js';
-import { isShort, servingOf } from '../../wire/members.js';
+import { isShort, servingOf } from '../../model/view.js';
 
 /*
  * The minimum of copies (C1), and the stores that stay eligible while a view is short (C4).

@@ -20,7 +20,7 @@ import {
   type SetMinCopiesRequest,
   type View,
 } from '../../gen/keychaindb/v1/coordinator.js';
-import { isShort, mayReinstate, servingOf } from '../../wire/members.js';
+import { isShort, mayReinstate, servingOf } from '../../model/view.js';
 import { mayShareAddress } from './member-name.js';
 import { intendedMembers, withMinCopies } from './min-copies.js';
 import {

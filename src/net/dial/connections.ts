@@ -1,5 +1,5 @@
 import type { Handshake } from '../../rpc/handshake.js';
-import type { Channel } from '../../wire/channel.js';
+import type { Channel } from '../../rpc/streams/channel.js';
 import type { SecureConnector } from '../tls/secure-connector.js';
 
 /**

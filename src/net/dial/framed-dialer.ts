@@ -5,9 +5,9 @@ import { KeychainError } from '../../base/errors.js';
 import { type StreamClosing, StreamOpened, StreamOpening } from '../../gen/keychaindb/v1/stream.js';
 import { fromAnswerer, wrongAnswerer } from '../../rpc/access.js';
 import type { Peer } from '../../rpc/identity.js';
-import { connectMs, type Dialer } from '../../wire/channel.js';
-import { fromOperationError } from '../../wire/operation-error.js';
-import { type MessageStream, StreamChannel } from '../../wire/stream-channel.js';
+import { connectMs, type Dialer } from '../../rpc/streams/channel.js';
+import { fromOperationError } from '../../rpc/streams/operation-error.js';
+import { type MessageStream, StreamChannel } from '../../rpc/streams/stream-channel.js';
 import {
   type Frame,
   FrameConnection,

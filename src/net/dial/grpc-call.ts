@@ -7,8 +7,8 @@ import {
 } from '@grpc/grpc-js';
 import type { KeychainError } from '../../base/errors.js';
 import { messageBytesMax } from '../../base/limits.js';
-import { type ChannelHandler, connectMs } from '../../wire/channel.js';
-import { type MessageStream, StreamChannel } from '../../wire/stream-channel.js';
+import { type ChannelHandler, connectMs } from '../../rpc/streams/channel.js';
+import { type MessageStream, StreamChannel } from '../../rpc/streams/stream-channel.js';
 import { fromServiceError } from '../grpc/errors.js';
 
 /** Options of a client with our own retries: it reconnects soon, and takes the largest message. */

@@ -1,6 +1,6 @@
 import { Client, type Metadata, type MethodDefinition, type ServiceError } from '@grpc/grpc-js';
-import type { Channel, ChannelHandler } from '../../wire/channel.js';
-import { StreamChannel } from '../../wire/stream-channel.js';
+import type { Channel, ChannelHandler } from '../../rpc/streams/channel.js';
+import { StreamChannel } from '../../rpc/streams/stream-channel.js';
 import { fromServiceError } from '../grpc/errors.js';
 import { credentialsOf } from '../tls/grpc-credentials.js';
 import type { Connections } from './connections.js';

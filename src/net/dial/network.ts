@@ -5,7 +5,7 @@ import type { KeychainError } from '../../base/errors.js';
 import type { Handshake } from '../../rpc/handshake.js';
 import type { Definition } from '../../rpc/method.js';
 import { type CallOptions, type Network, TransportError } from '../../rpc/network.js';
-import { connectMs, type Dialer } from '../../wire/channel.js';
+import { connectMs, type Dialer } from '../../rpc/streams/channel.js';
 import { credentialsOf } from '../tls/grpc-credentials.js';
 import type { SecureConnector } from '../tls/secure-connector.js';
 import { Connections } from './connections.js';

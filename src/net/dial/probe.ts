@@ -1,6 +1,6 @@
 import { connect, type Socket } from 'node:net';
 import { addressOf } from '../../base/address.js';
-import type { Prober } from '../../wire/probe.js';
+import type { Prober } from '../../rpc/streams/probe.js';
 import { connected } from '../socket/sockets.js';
 import { sharedLookup } from './shared-lookup.js';
 

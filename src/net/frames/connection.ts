@@ -5,9 +5,9 @@ import { KeychainError } from '../../base/errors.js';
 import { messageBytesMax } from '../../base/limits.js';
 import { type ProcessIntroduction, StreamClosing } from '../../gen/keychaindb/v1/stream.js';
 import type { Said } from '../../rpc/handshake.js';
-import type { CloseReason } from '../../wire/channel.js';
-import { toOperationError } from '../../wire/operation-error.js';
-import type { MessageStream, StreamChannel } from '../../wire/stream-channel.js';
+import type { CloseReason } from '../../rpc/streams/channel.js';
+import { toOperationError } from '../../rpc/streams/operation-error.js';
+import type { MessageStream, StreamChannel } from '../../rpc/streams/stream-channel.js';
 import { FrameCutter } from '../socket/frame-cutter.js';
 import { endGently, owned, takeOver, write } from '../socket/sockets.js';
 

@@ -9,7 +9,7 @@ import type { Peer } from '../../rpc/identity.js';
 import { EncodedMessage, type StreamMethod } from '../../rpc/method.js';
 import type { Arrival } from '../../rpc/request-memory.js';
 import { ruleFor } from '../../rpc/rules.js';
-import { type MessageStream, StreamChannel } from '../../wire/stream-channel.js';
+import { type MessageStream, StreamChannel } from '../../rpc/streams/stream-channel.js';
 import { OpenConnections } from '../socket/sockets.js';
 import { peerOf } from '../tls/peer.js';
 import {

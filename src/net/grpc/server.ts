@@ -9,7 +9,7 @@ import type { Guard } from '../../rpc/guard.js';
 import { type Method, StatusError, type StreamMethod, type UnaryMethod } from '../../rpc/method.js';
 import type { Arrival } from '../../rpc/request-memory.js';
 import { isOfEtcd } from '../../rpc/rules.js';
-import { StreamChannel } from '../../wire/stream-channel.js';
+import { StreamChannel } from '../../rpc/streams/stream-channel.js';
 import { encodedHeaders } from '../hpack/header-encoder.js';
 import { errorCode } from '../http2/frames.js';
 import { headerOf } from '../http2/request-head.js';

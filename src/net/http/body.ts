@@ -1,6 +1,6 @@
 import { KeychainError } from '../../base/errors.js';
 import { GatheredBytes } from '../../base/gathered-bytes.js';
-import { type OperationLimits, validateValueSize } from '../../data/limits.js';
+import { type OperationLimits, validateValueSize } from '../../model/operations/limits.js';
 import type { Arrival } from '../../rpc/request-memory.js';
 import type { HttpCall } from './route.js';
 

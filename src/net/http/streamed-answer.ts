@@ -1,5 +1,5 @@
 import { type Clock, every } from '../../base/clock.js';
-import type { Outlet } from '../../wire/send-window.js';
+import type { Outlet } from '../../rpc/streams/send-window.js';
 import type { HttpMessage, HttpResponse } from './exchange.js';
 
 /*

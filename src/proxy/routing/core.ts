@@ -2,6 +2,9 @@ import { assert, unreachable } from '../../base/assert.js';
 import { KeychainError, overloaded, type Reason } from '../../base/errors.js';
 import { checkedSize } from '../../base/message-check.js';
 import { youngMap, youngSet } from '../../base/young-copy.js';
+import type { View } from '../../gen/keychaindb/v1/coordinator.js';
+import { Operation, type OperationResult } from '../../gen/keychaindb/v1/kv.js';
+import { applyRule, type OfKind, type Rules } from '../../log/loop/subscribers.js';
 import {
   isForHead,
   isLocalRead,
@@ -10,11 +13,9 @@ import {
   memberOf,
   requestIdOf,
   withRequestId,
-} from '../../data/lookup.js';
-import { applyRule, type OfKind, type Rules } from '../../flow/subscribers.js';
-import type { View } from '../../gen/keychaindb/v1/coordinator.js';
-import { Operation, type OperationResult } from '../../gen/keychaindb/v1/kv.js';
-import { writesMax } from '../../retry/request-ids.js';
+} from '../../model/operations/lookup.js';
+import { isShort, whyShort } from '../../model/view.js';
+import { writesMax } from '../../rpc/retry/request-ids.js';
 import {
   type AttemptOutcome,
   attemptHistory,
@@ -23,12 +24,11 @@ import {
   mayBeApplied,
   readAttemptMs,
   reasonAtDeadline,
-} from '../../retry/retry.js';
+} from '../../rpc/retry/retry.js';
+import { errorResult, fromOperationError } from '../../rpc/streams/operation-error.js';
+import { fateOf } from '../../rpc/streams/staged-result.js';
+import { isSampled } from '../../rpc/streams/trace-context.js';
 import { childContext } from '../../telemetry/span-ids.js';
-import { isShort, whyShort } from '../../wire/members.js';
-import { errorResult, fromOperationError } from '../../wire/operation-error.js';
-import { fateOf } from '../../wire/staged-result.js';
-import { isSampled } from '../../wire/trace-context.js';
 import { nextFreeRetry, Step } from './evolve.js';
 import * as limits from './limits.js';
 import { dialOthers, routeLocal } from './local-reads.js';

@@ -1,9 +1,9 @@
 import { assert } from '../../base/assert.js';
-import { applyRule, type Rules } from '../../flow/subscribers.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
-import type { WriteId } from '../../retry/request-ids.js';
-import { attemptTimeoutMs, begin, end } from '../../retry/retry.js';
-import { servingOf } from '../../wire/members.js';
+import { applyRule, type Rules } from '../../log/loop/subscribers.js';
+import { servingOf } from '../../model/view.js';
+import type { WriteId } from '../../rpc/retry/request-ids.js';
+import { attemptTimeoutMs, begin, end } from '../../rpc/retry/retry.js';
 import { retriesPerSecond, retriesSavedMax, retryPart } from './limits.js';
 import { replicasFor } from './route.js';
 import type {

@@ -1,5 +1,5 @@
 import type { Member, View } from '../../gen/keychaindb/v1/coordinator.js';
-import { isServing, servingOf, sparesOf } from '../../wire/members.js';
+import { isServing, servingOf, sparesOf } from '../../model/view.js';
 
 /** The facts about a node that routing needs. */
 export interface NodeHealth {

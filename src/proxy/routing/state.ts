@@ -1,9 +1,9 @@
-import type { Kinds } from '../../flow/subscribers.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { LogPosition, Operation, OperationResult } from '../../gen/keychaindb/v1/kv.js';
 import type { RequestId } from '../../gen/keychaindb/v1/log.js';
-import { type WriteId, WriteIds } from '../../retry/request-ids.js';
-import type { AttemptHistory, AttemptOutcome, OperationKind } from '../../retry/retry.js';
+import type { Kinds } from '../../log/loop/subscribers.js';
+import { type WriteId, WriteIds } from '../../rpc/retry/request-ids.js';
+import type { AttemptHistory, AttemptOutcome, OperationKind } from '../../rpc/retry/retry.js';
 import { retriesSavedMax } from './limits.js';
 import type { NodeHealth } from './route.js';
 

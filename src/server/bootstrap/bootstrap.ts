@@ -2,7 +2,7 @@ import { toHex } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { commandLine } from '../../base/shell-command.js';
 import { Succession } from '../../gen/keychaindb/v1/recovery.js';
-import type { DataFolder } from '../../log/data-folder.js';
+import type { DataFolder } from '../../log/directory/data-folder.js';
 import { isBlank } from '../../raft/durable-record.js';
 import type { RaftOptions } from '../../raft/runtime.js';
 import type { FreshCoordinator } from '../admission.js';

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { equalBytes } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { decodeRegistry } from '../../coordinator/registry/registry-state.js';
-import type { DataFolder, FolderKind } from '../../log/data-folder.js';
+import type { DataFolder, FolderKind } from '../../log/directory/data-folder.js';
 import { isBlank } from '../../raft/durable-record.js';
 import type { ServerConfig } from '../config.js';
 import type { Directories, Host } from '../host.js';

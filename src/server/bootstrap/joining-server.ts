@@ -5,7 +5,7 @@ import { decodeRegistry } from '../../coordinator/registry/registry-state.js';
 import type { CoordinatorHandle } from '../../coordinator/runtime.js';
 import { isVoter } from '../../raft/group.js';
 import type { RaftHandle } from '../../raft/runtime.js';
-import type { ClusterVerbs } from '../../retry/cluster-verbs.js';
+import type { ClusterVerbs } from '../../rpc/retry/cluster-verbs.js';
 import { verbsOf } from '../host.js';
 import { probeOwnAddress } from '../reachable.js';
 import { WaitReason } from '../waiting.js';

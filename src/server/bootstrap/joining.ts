@@ -9,7 +9,7 @@ import type {
   View,
 } from '../../gen/keychaindb/v1/coordinator.js';
 import type { GroupMember, RaftGroup } from '../../gen/keychaindb/v1/log.js';
-import { isShort } from '../../wire/members.js';
+import { isShort } from '../../model/view.js';
 import type { ServerList } from './founding.js';
 import { coordinatorsMax } from './intent.js';
 

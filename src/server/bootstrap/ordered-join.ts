@@ -2,7 +2,7 @@ import { toHex } from '../../base/bytes.js';
 import { pause } from '../../base/clock.js';
 import { isUnanswered, KeychainError } from '../../base/errors.js';
 import { CoordinatorService } from '../../gen/keychaindb/v1/coordinator.js';
-import type { ClusterVerbs } from '../../retry/cluster-verbs.js';
+import type { ClusterVerbs } from '../../rpc/retry/cluster-verbs.js';
 import { askAll } from '../ask-all.js';
 import { type Host, verbsOf } from '../host.js';
 import { checkReachable } from '../reachable.js';

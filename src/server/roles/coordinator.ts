@@ -18,7 +18,7 @@ import { coordinatorMethods } from '../../coordinator/service.js';
 import { auditMembers, coordinatorMetrics, traceCoordinator } from '../../coordinator/telemetry.js';
 import type { RaftGroup } from '../../gen/keychaindb/v1/log.js';
 import { RaftService } from '../../gen/keychaindb/v1/raft.js';
-import { type DataFolder, formatOfRecords } from '../../log/data-folder.js';
+import { type DataFolder, formatOfRecords } from '../../log/directory/data-folder.js';
 import type { EventLog } from '../../log/event-log.js';
 import { isBlank } from '../../raft/durable-record.js';
 import { isVoter } from '../../raft/group.js';

@@ -1,14 +1,14 @@
-import { type CopiedCluster, copyState, readShareDefault } from '../../backup/copy.js';
-import { copyLocalState } from '../../backup/local-copy.js';
-import { EtcdTrailer, PartEncoder } from '../../backup/snapshot-format.js';
+import type { EtcdCall } from '../../api/etcd/call.js';
+import type { SaveBackup } from '../../api/etcd/maintenance.js';
+import { chainAnswers } from '../../api/etcd/revision.js';
 import type { Clock } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
 import { rangeRequestOf, watchStartOf } from '../../client/read-requests.js';
-import type { EtcdCall } from '../../etcd/call.js';
-import type { SaveBackup } from '../../etcd/maintenance.js';
-import { chainAnswers } from '../../etcd/revision.js';
-import { watchedChanges } from '../../retry/watched-changes.js';
-import type { Watching } from '../../retry/watches.js';
+import { type CopiedCluster, copyState, readShareDefault } from '../../copy/backup/copy.js';
+import { copyLocalState } from '../../copy/backup/local-copy.js';
+import { EtcdTrailer, PartEncoder } from '../../copy/backup/snapshot-format.js';
+import { watchedChanges } from '../../rpc/retry/watched-changes.js';
+import type { Watching } from '../../rpc/retry/watches.js';
 
 /** Milliseconds that the chain gets to answer, which outlasts a failover. */
 const chainMs = 4_000;

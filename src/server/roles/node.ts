@@ -1,6 +1,5 @@
 import { BehaviorSubject } from 'rxjs';
 import { replacementReportedMs } from '../../api/status/life-problems.js';
-import { Archiver } from '../../archive/archiver.js';
 import { equalBytes, toHex } from '../../base/bytes.js';
 import { pause } from '../../base/clock.js';
 import { isDamage, KeychainError } from '../../base/errors.js';
@@ -20,6 +19,7 @@ import { nodeMethods } from '../../chain/service.js';
 import { faultOfDamage } from '../../chain/store/open-store.js';
 import { NodeMeter } from '../../chain/telemetry/meter.js';
 import { placeIn } from '../../chain/telemetry/tracing.js';
+import { Archiver } from '../../copy/archive/archiver.js';
 import { ChainService } from '../../gen/keychaindb/v1/chain.js';
 import {
   type CoordinatorPush,
@@ -29,10 +29,10 @@ import {
 import type { LogPosition } from '../../gen/keychaindb/v1/kv.js';
 import type { DescribeResponse } from '../../gen/keychaindb/v1/server.js';
 import type { GetTraceRequest } from '../../gen/keychaindb/v1/telemetry.js';
-import { type DataFolder, formatOfRecords } from '../../log/data-folder.js';
+import { type DataFolder, formatOfRecords } from '../../log/directory/data-folder.js';
 import type { EventLog } from '../../log/event-log.js';
-import { retriedVerbs } from '../../retry/cluster-verbs.js';
 import type { Method } from '../../rpc/method.js';
+import { retriedVerbs } from '../../rpc/retry/cluster-verbs.js';
 import type { Span } from '../../telemetry/span.js';
 import type { NodeConfig, ServerConfig } from '../config.js';
 import { type Host, verbsOf } from '../host.js';

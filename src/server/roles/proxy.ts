@@ -9,6 +9,14 @@ import {
   switchMap,
 } from 'rxjs';
 import { ArchiveRelay } from '../../api/archive-relay.js';
+import { memberIdOf } from '../../api/etcd/call.js';
+import { etcdHealthRoutes } from '../../api/etcd/http/health.js';
+import { httpRoutes } from '../../api/etcd/http/routes.js';
+import type { SaveBackup } from '../../api/etcd/maintenance.js';
+import { etcdMethods } from '../../api/etcd/methods.js';
+import { failedProposals, headOf } from '../../api/etcd/metrics.js';
+import { type Describe, membersOf, ServerDirectory } from '../../api/etcd/servers.js';
+import { SortMemory } from '../../api/etcd/sort-memory.js';
 import { Operators } from '../../api/operators.js';
 import { reflectionMethods } from '../../api/reflection.js';
 import { proxyChecks, restRoutes } from '../../api/rest/routes.js';
@@ -18,29 +26,20 @@ import { every } from '../../base/clock.js';
 import { deadlineMsMax } from '../../base/limits.js';
 import type { Timing } from '../../base/timing.js';
 import { consoleRoutes } from '../../console/routes.js';
-import { askedOf } from '../../data/lookup.js';
-import { memberIdOf } from '../../etcd/call.js';
-import { etcdHealthRoutes } from '../../etcd/http/health.js';
-import { httpRoutes } from '../../etcd/http/routes.js';
-import type { SaveBackup } from '../../etcd/maintenance.js';
-import { etcdMethods } from '../../etcd/methods.js';
-import { failedProposals, headOf } from '../../etcd/metrics.js';
-import { type Describe, membersOf, ServerDirectory } from '../../etcd/servers.js';
-import { SortMemory } from '../../etcd/sort-memory.js';
 import { CoordinatorService } from '../../gen/keychaindb/v1/coordinator.js';
 import { KVService } from '../../gen/keychaindb/v1/kv.js';
 import { type DescribeResponse, ServerService } from '../../gen/keychaindb/v1/server.js';
-import { Audit } from '../../login/audit.js';
+import { askedOf } from '../../model/operations/lookup.js';
 import type { Listener } from '../../net/http/endpoint.js';
 import { firstFailure, type HealthCheck } from '../../net/http/health.js';
 import type { Route } from '../../net/http/route.js';
 import { ClientMeter } from '../../proxy/client-meter.js';
+import { Audit } from '../../proxy/login/audit.js';
 import { proxyMetrics } from '../../proxy/metrics.js';
 import type { NodePlace } from '../../proxy/routing/state.js';
 import { type ProxyHandle, startProxy, strangerNotice } from '../../proxy/runtime.js';
 import type { ProxyTelemetry } from '../../proxy/tracing.js';
 import { ProxyWatches, type WatchesOptions } from '../../proxy/watches.js';
-import type { ClusterVerbs } from '../../retry/cluster-verbs.js';
 import {
   certificateNamesUser,
   lenientRemedies,
@@ -49,6 +48,9 @@ import {
   strictFlagsOf,
 } from '../../rpc/client-auth.js';
 import type { Method } from '../../rpc/method.js';
+import type { ClusterVerbs } from '../../rpc/retry/cluster-verbs.js';
+import { traceIdOf } from '../../rpc/streams/trace-context.js';
+import { watchedViews } from '../../rpc/streams/view-streams.js';
 import { TelemetryPeers } from '../../telemetry/peers.js';
 import { RequestMeter } from '../../telemetry/request-meter.js';
 import {
@@ -58,8 +60,6 @@ import {
   type TelemetryServiceOptions,
   telemetryMethods,
 } from '../../telemetry/service.js';
-import { traceIdOf } from '../../wire/trace-context.js';
-import { watchedViews } from '../../wire/view-streams.js';
 import type { ProxyConfig, ServerConfig } from '../config.js';
 import type { Host, ProcessTelemetry } from '../host.js';
 import { verbsOf } from '../host.js';

@@ -5,17 +5,17 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { type BehaviorSubject, distinctUntilChanged, map, merge, Observable, tap } from 'rxjs';
-import { isStandby } from '../../auth/users.js';
 import { type Clock, every } from '../../base/clock.js';
 import type { Timing } from '../../base/timing.js';
 import { hasReadLease } from '../../chain/protocol/read-lease.js';
 import { everyoneIn } from '../../chain/protocol/views.js';
 import type { Standby } from '../../gen/keychaindb/v1/auth.js';
 import { MemberState, type View } from '../../gen/keychaindb/v1/coordinator.js';
+import { isStandby } from '../../model/auth/users.js';
+import { isShort } from '../../model/view.js';
 import { type HealthCheck, standbyCheck } from '../../net/http/health.js';
 import type { ProxyHandle } from '../../proxy/runtime.js';
 import { isVoter } from '../../raft/group.js';
-import { isShort } from '../../wire/members.js';
 import type { CoordinatorRole } from './coordinator.js';
 import type { NodeRole } from './node.js';
 

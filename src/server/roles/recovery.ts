@@ -11,7 +11,7 @@ import {
   type Survivor,
 } from '../../gen/keychaindb/v1/recovery.js';
 import type { DescribeResponse } from '../../gen/keychaindb/v1/server.js';
-import type { DataFolder } from '../../log/data-folder.js';
+import type { DataFolder } from '../../log/directory/data-folder.js';
 import { mayLead } from '../../raft/election.js';
 import { hearsLeader } from '../../raft/state.js';
 import { type Method, unary } from '../../rpc/method.js';

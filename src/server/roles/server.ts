@@ -8,14 +8,14 @@ import {
   scan,
   takeUntil,
 } from 'rxjs';
+import { serverMetrics } from '../../api/etcd/metrics.js';
+import { defaultClientUrl } from '../../api/etcd/servers.js';
 import { relayedMethods } from '../../api/service.js';
 import { addressOf } from '../../base/address.js';
 import { assert } from '../../base/assert.js';
 import { toHex } from '../../base/bytes.js';
 import { pause } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
-import { serverMetrics } from '../../etcd/metrics.js';
-import { defaultClientUrl } from '../../etcd/servers.js';
 import { CoordinatorService, type View } from '../../gen/keychaindb/v1/coordinator.js';
 import { type DescribeResponse, ServerService } from '../../gen/keychaindb/v1/server.js';
 import type { Listener } from '../../net/http/endpoint.js';

@@ -2,9 +2,9 @@ import { toHex } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { commandLine } from '../../base/shell-command.js';
 import { readLeaseMaxKey } from '../../chain/store/node-store.js';
-import type { DataFolder, FolderKind } from '../../log/data-folder.js';
-import type { Put } from '../../log/engine.js';
-import type { QuarantinedCopy, QuarantineRecord } from '../../log/set-aside.js';
+import type { DataFolder, FolderKind } from '../../log/directory/data-folder.js';
+import type { QuarantinedCopy, QuarantineRecord } from '../../log/directory/set-aside.js';
+import type { Put } from '../../log/engine/engine.js';
 import type { ProcessHost } from '../host.js';
 import type { DeletionCause, HaltCause } from '../life-events.js';
 import {

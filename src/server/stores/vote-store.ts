@@ -1,7 +1,7 @@
 import { type Cancel, every } from '../../base/clock.js';
 import { isDamage, KeychainError } from '../../base/errors.js';
-import type { DataFolder } from '../../log/data-folder.js';
-import { everything } from '../../log/engine.js';
+import type { DataFolder } from '../../log/directory/data-folder.js';
+import { everything } from '../../log/engine/engine.js';
 import type { EventLog } from '../../log/event-log.js';
 import { damageOf, openLog } from '../../log/open-log.js';
 import { readDurable } from '../../raft/durable-record.js';

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { servingOf } from '../../../src/wire/members.js';
+import { servingOf } from '../../../src/model/view.js';
 import { SeededRandom } from '../../../tools/lab/base/seeded-random.js';
 import { Core } from '../../../tools/lab/sim/core.js';
 import { endure, positions } from '../../../tools/lab/sim/lasting-fault.js';

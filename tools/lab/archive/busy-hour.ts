@@ -1,16 +1,16 @@
-import type { Archive } from '../../../src/archive/archive.js';
+import { noBytes } from '../../../src/base/bytes.js';
+import { encoded } from '../../../src/base/message-writer.js';
+import { recordLevelKnown } from '../../../src/base/record-level.js';
+import type { Archive } from '../../../src/copy/archive/archive.js';
 import {
   endMarkerOf,
   linkOf,
   pointOf,
   segmentOf,
   snapshotFolder,
-} from '../../../src/archive/layout.js';
-import { piecesFrom } from '../../../src/archive/snapshots.js';
-import type { Part } from '../../../src/backup/snapshot-format.js';
-import { noBytes } from '../../../src/base/bytes.js';
-import { encoded } from '../../../src/base/message-writer.js';
-import { recordLevelKnown } from '../../../src/base/record-level.js';
+} from '../../../src/copy/archive/layout.js';
+import { piecesFrom } from '../../../src/copy/archive/snapshots.js';
+import type { Part } from '../../../src/copy/backup/snapshot-format.js';
 import { ArchiveSegment, ArchiveSnapshotEnd } from '../../../src/gen/keychaindb/v1/backup.js';
 import { ChainRecord, Envelope } from '../../../src/gen/keychaindb/v1/log.js';
 import { encodeBlock, payloadChecksum } from '../../../src/log/block.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { fromMapKey, noBytes, toMapKey } from '../../../src/base/bytes.js';
 import { type Clock, pause } from '../../../src/base/clock.js';
-import { referenceIn } from '../../../src/log/blob-reference.js';
+import { referenceIn } from '../../../src/log/engine/blob-reference.js';
 import {
   type BlobFiles,
   bytesOf,
@@ -12,8 +12,8 @@ import {
   type StorageEngine,
   type StoredRecord,
   type WriteOp,
-} from '../../../src/log/engine.js';
-import { receiptPrefix } from '../../../src/log/keys.js';
+} from '../../../src/log/engine/engine.js';
+import { receiptPrefix } from '../../../src/log/engine/keys.js';
 
 /** Records in a page: few, so that tests meet the ends of pages. */
 const pageRecords = 3;

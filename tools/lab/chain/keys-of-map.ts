@@ -1,5 +1,9 @@
-import { ChangedState, type KeyState, type StoredKeys } from '../../../src/data/key-state.js';
-import type { KeyValue } from '../../../src/data/key-value.js';
+import {
+  ChangedState,
+  type KeyState,
+  type StoredKeys,
+} from '../../../src/model/operations/key-state.js';
+import type { KeyValue } from '../../../src/model/operations/key-value.js';
 
 const noKeys: KeyState = {
   find: () => undefined,

@@ -3,10 +3,10 @@ import { objectOf, revisionOf, type StoreChanges } from '../../../src/chain/ledg
 import type { StagedVersion } from '../../../src/chain/ledger/ledger.js';
 import type { ChainEvent } from '../../../src/chain/protocol/events.js';
 import { objectIn, objectRecordOf } from '../../../src/chain/store/version-record.js';
-import { isIn, type NameRange } from '../../../src/data/key-range.js';
-import type { KeyValue } from '../../../src/data/key-value.js';
 import type { EntryId, SnapshotBase, SnapshotRecord } from '../../../src/gen/keychaindb/v1/log.js';
 import { type LogBlock, origin } from '../../../src/log/event-log.js';
+import { isIn, type NameRange } from '../../../src/model/operations/key-range.js';
+import type { KeyValue } from '../../../src/model/operations/key-value.js';
 
 /** The disk of a PureNode: the log with its unsynced end, and the committed objects. */
 export class PureDisk implements StoreChanges {

@@ -14,12 +14,12 @@ import type { NodeIdentity, NodeState } from '../../../src/chain/protocol/state.
 import { upMessage } from '../../../src/chain/protocol/upstream.js';
 import { isSpareIn, type Name, sameName, syncsFrom } from '../../../src/chain/protocol/views.js';
 import { revisionOfBase } from '../../../src/chain/store/base.js';
-import type { KeyValue } from '../../../src/data/key-value.js';
-import type { Kinds } from '../../../src/flow/subscribers.js';
 import type { FollowDown } from '../../../src/gen/keychaindb/v1/chain.js';
 import type { LeaseStatus } from '../../../src/gen/keychaindb/v1/kv.js';
 import type { EntryId, SnapshotChunk } from '../../../src/gen/keychaindb/v1/log.js';
 import type { LogBlock } from '../../../src/log/event-log.js';
+import type { Kinds } from '../../../src/log/loop/subscribers.js';
+import type { KeyValue } from '../../../src/model/operations/key-value.js';
 import { memberOf } from '../samples/views.js';
 import { cloneLedger, cloneNode } from './clone.js';
 import { PureDisk } from './pure-disk.js';

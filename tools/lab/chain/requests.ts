@@ -1,6 +1,6 @@
 import type { WriteRequest } from '../../../src/chain/protocol/messages.js';
-import type { AskedWrite } from '../../../src/data/operation.js';
 import type { RequestId } from '../../../src/gen/keychaindb/v1/log.js';
+import type { AskedWrite } from '../../../src/model/operations/operation.js';
 import { keysOfMap } from './keys-of-map.js';
 import type { PureDisk } from './pure-disk.js';
 

@@ -1,8 +1,8 @@
 import { cpSync, existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { everything } from '../../../src/log/engine.js';
-import { prepareLevelStore } from '../../../src/log/level-files.js';
-import { checkTables } from '../../../src/log/store-files.js';
+import { everything } from '../../../src/log/engine/engine.js';
+import { prepareLevelStore } from '../../../src/log/engine/level-files.js';
+import { checkTables } from '../../../src/log/engine/store-files.js';
 import { addReplicas, type ClusterOptions, startCluster } from '../../bench/cluster.js';
 import { tempDir } from '../../bench/programs.js';
 import type { SeededRandom } from '../base/seeded-random.js';

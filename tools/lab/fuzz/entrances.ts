@@ -1,8 +1,8 @@
 import type { DescMethod } from '@bufbuild/protobuf';
+import { httpPaths, methodPath } from '../../../src/api/etcd/http/paths.js';
 import type { ApiRoute } from '../../../src/api/rest/route.js';
 import { routes } from '../../../src/api/rest/routes.js';
 import type { KeychainClient } from '../../../src/client/client.js';
-import { httpPaths, methodPath } from '../../../src/etcd/http/paths.js';
 import { grpcMethods, jsonOf, protobufOf, protoJsonOf } from './messages.js';
 import { type Outcome, type Transports, waitMs } from './transports.js';
 import type { Values } from './values.js';

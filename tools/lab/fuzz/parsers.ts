@@ -4,22 +4,22 @@ import { inspect } from 'node:util';
 import { gunzipSync } from 'node:zlib';
 import type { DescMessage } from '@bufbuild/protobuf';
 import { Txn } from '../../../src/api/json/schemas.js';
-import type { Archive } from '../../../src/archive/archive.js';
-import { parseKeys, sealObject, unsealObject } from '../../../src/archive/object-format.js';
-import { readSegment } from '../../../src/archive/segments.js';
-import { etcdPartsOf } from '../../../src/backup/etcd-snapshot.js';
-import {
-  EtcdTrailer,
-  type Part,
-  PartEncoder,
-  partsOf,
-} from '../../../src/backup/snapshot-format.js';
 import { noBytes } from '../../../src/base/bytes.js';
 import { KeychainError } from '../../../src/base/errors.js';
 import { checked, parseJson } from '../../../src/base/json-input.js';
 import { measure } from '../../../src/base/message-check.js';
 import { BatchReader } from '../../../src/base/message-reader.js';
 import { decodeText } from '../../../src/base/text-file.js';
+import type { Archive } from '../../../src/copy/archive/archive.js';
+import { parseKeys, sealObject, unsealObject } from '../../../src/copy/archive/object-format.js';
+import { readSegment } from '../../../src/copy/archive/segments.js';
+import { etcdPartsOf } from '../../../src/copy/backup/etcd-snapshot.js';
+import {
+  EtcdTrailer,
+  type Part,
+  PartEncoder,
+  partsOf,
+} from '../../../src/copy/backup/snapshot-format.js';
 import { ArchiveSegment, SnapshotPart } from '../../../src/gen/keychaindb/v1/backup.js';
 import { KVService, SessionRequest } from '../../../src/gen/keychaindb/v1/kv.js';
 import { Envelope } from '../../../src/gen/keychaindb/v1/log.js';

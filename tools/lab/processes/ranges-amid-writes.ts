@@ -1,5 +1,5 @@
 import { type KeychainClient, KeychainError } from '../../../src/client/client.js';
-import type { Transaction } from '../../../src/data/transaction.js';
+import type { Transaction } from '../../../src/model/operations/transaction.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import { checkRevisions, type Finding } from '../revisions/check.js';
 import { type ListedObject, noResult } from '../revisions/operation.js';

@@ -1,7 +1,7 @@
 import { noBytes } from '../../../src/base/bytes.js';
 import { type KeychainClient, KeychainError } from '../../../src/client/client.js';
 import type { RangeOptions } from '../../../src/client/keychain-client.js';
-import type { Transaction } from '../../../src/data/transaction.js';
+import type { Transaction } from '../../../src/model/operations/transaction.js';
 import { LogFolder } from '../../log/folder.js';
 import { type LogEntry, logEntryOf, requestName } from '../revisions/log-entry.js';
 import type {

@@ -1,4 +1,4 @@
-import type { Key, KeysInOrder } from '../../../src/data/transaction.js';
+import type { Key, KeysInOrder } from '../../../src/model/operations/transaction.js';
 import { textOf } from './text.js';
 
 export interface KeyRange {

@@ -1,8 +1,12 @@
 import { assert } from '../../../src/base/assert.js';
 import { toHex, toMapKey } from '../../../src/base/bytes.js';
-import { isIn, namesOf } from '../../../src/data/key-range.js';
-import { deletedRangesOf, type LogRecord, writesOf } from '../../../src/data/records.js';
 import { ChainRecord, type Envelope, type RequestId } from '../../../src/gen/keychaindb/v1/log.js';
+import { isIn, namesOf } from '../../../src/model/operations/key-range.js';
+import {
+  deletedRangesOf,
+  type LogRecord,
+  writesOf,
+} from '../../../src/model/operations/records.js';
 
 /** A committed entry: the witness of the writes that ran, also of those with an unknown outcome. */
 export interface LogEntry {

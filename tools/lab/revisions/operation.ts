@@ -1,4 +1,4 @@
-import type { Transaction } from '../../../src/data/transaction.js';
+import type { Transaction } from '../../../src/model/operations/transaction.js';
 
 /*
  * Operations of clients, and their answers, which name revisions. Keys and values are texts with one char a byte (`toMapKey`).

@@ -1,4 +1,8 @@
-import type { Comparison, Transaction, TxnStep } from '../../../src/data/transaction.js';
+import type {
+  Comparison,
+  Transaction,
+  TxnStep,
+} from '../../../src/model/operations/transaction.js';
 import { type KeyRange, keyRangeOf } from './key-range.js';
 import { type FoundObject, type ListedObject, noResult, type StepResult } from './operation.js';
 import { nextObject } from './states.js';

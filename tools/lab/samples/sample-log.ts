@@ -6,10 +6,10 @@ import { versionRecordsOf } from '../../../src/chain/store/version-record.js';
 import { VersionStore } from '../../../src/chain/store/version-store.js';
 import { ChainRecord, type Envelope, type RequestId } from '../../../src/gen/keychaindb/v1/log.js';
 import { encodeBlock, payloadChecksum } from '../../../src/log/block.js';
-import { DataFolder, makeFolder } from '../../../src/log/data-folder.js';
+import { DataFolder, makeFolder } from '../../../src/log/directory/data-folder.js';
+import { RocksEngine } from '../../../src/log/engine/rocks-engine.js';
 import { type LogBlock, origin } from '../../../src/log/event-log.js';
 import { openLog } from '../../../src/log/open-log.js';
-import { RocksEngine } from '../../../src/log/rocks-engine.js';
 import { SeededRandom } from '../base/seeded-random.js';
 import { viewOf } from './views.js';
 

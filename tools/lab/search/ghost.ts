@@ -2,8 +2,8 @@ import { emptyRevision, indexOf } from '../../../src/chain/ledger/fold.js';
 import { positionOf } from '../../../src/chain/protocol/turn.js';
 import type { LogPosition } from '../../../src/gen/keychaindb/v1/kv.js';
 import type { EntryId } from '../../../src/gen/keychaindb/v1/log.js';
-import { meanings } from '../../../src/retry/retry.js';
-import { fateOf } from '../../../src/wire/staged-result.js';
+import { meanings } from '../../../src/rpc/retry/retry.js';
+import { fateOf } from '../../../src/rpc/streams/staged-result.js';
 import { check } from '../base/check.js';
 import type { Answer, PureNode } from '../chain/pure-node.js';
 

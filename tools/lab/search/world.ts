@@ -8,9 +8,9 @@ import { joinReport } from '../../../src/chain/protocol/report.js';
 import { startState } from '../../../src/chain/protocol/start.js';
 import type { NodeTiming } from '../../../src/chain/protocol/state.js';
 import { everyoneIn, type Name, sameName } from '../../../src/chain/protocol/views.js';
-import { keepLeaseAlive } from '../../../src/data/lease-operations.js';
-import { txnRequestOf } from '../../../src/data/transaction.js';
 import type { JoinReport } from '../../../src/gen/keychaindb/v1/coordinator.js';
+import { keepLeaseAlive } from '../../../src/model/operations/lease-operations.js';
+import { txnRequestOf } from '../../../src/model/operations/transaction.js';
 import {
   type Answer,
   identityOf,

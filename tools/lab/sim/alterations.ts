@@ -11,8 +11,8 @@ import {
   usersKey,
   versionKey,
   versionPrefix,
-} from '../../../src/log/keys.js';
-import { nameOf, seal, unseal } from '../../../src/log/record.js';
+} from '../../../src/log/engine/keys.js';
+import { nameOf, seal, unseal } from '../../../src/log/engine/record.js';
 import { foldVersion } from '../../log/folder.js';
 import type { MemoryEngine } from '../base/memory-engine.js';
 import type { SeededRandom } from '../base/seeded-random.js';

@@ -4,7 +4,7 @@ import type {
   SessionRequest,
   SessionResponse,
 } from '../../../src/gen/keychaindb/v1/kv.js';
-import type { Acceptor, Channel } from '../../../src/wire/channel.js';
+import type { Acceptor, Channel } from '../../../src/rpc/streams/channel.js';
 import { check } from '../base/check.js';
 import type { Schedule } from './schedule.js';
 

@@ -1,18 +1,18 @@
-import { timelineOf } from '../../../src/archive/layout.js';
-import {
-  type RestoreSource,
-  type RestoreTarget,
-  restoreWith,
-} from '../../../src/archive/restore.js';
-import { restoredView } from '../../../src/backup/restore.js';
-import { restoreNode } from '../../../src/backup/restored-node.js';
 import { noBytes } from '../../../src/base/bytes.js';
 import { systemClock } from '../../../src/base/clock.js';
 import { KeychainError } from '../../../src/base/errors.js';
 import { timingDefault } from '../../../src/base/timing.js';
 import { registryOf, rethrow, storeLoneGroup } from '../../../src/coordinator/lone-group.js';
-import { leap } from '../../../src/data/records.js';
-import { DataFolder } from '../../../src/log/data-folder.js';
+import { timelineOf } from '../../../src/copy/archive/layout.js';
+import {
+  type RestoreSource,
+  type RestoreTarget,
+  restoreWith,
+} from '../../../src/copy/archive/restore.js';
+import { restoredView } from '../../../src/copy/backup/restore.js';
+import { restoreNode } from '../../../src/copy/backup/restored-node.js';
+import { DataFolder } from '../../../src/log/directory/data-folder.js';
+import { leap } from '../../../src/model/operations/records.js';
 import { check } from '../base/check.js';
 import { MemoryEngine } from '../base/memory-engine.js';
 import { SeededRandom } from '../base/seeded-random.js';

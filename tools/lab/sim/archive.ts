@@ -1,29 +1,29 @@
 import { isDeepStrictEqual } from 'node:util';
+import { noBytes, toHex, toMapKey } from '../../../src/base/bytes.js';
+import { systemClock } from '../../../src/base/clock.js';
+import { KeychainError } from '../../../src/base/errors.js';
+import { emptyRevision } from '../../../src/chain/ledger/fold.js';
+import { servingOf } from '../../../src/chain/protocol/views.js';
 import {
   Archive,
   markerMissing,
   type ObjectStore,
   objectRefused,
   type StoreCall,
-} from '../../../src/archive/archive.js';
-import type { ArchiveConfig } from '../../../src/archive/archiver.js';
-import { parseSegment, timelineOf } from '../../../src/archive/layout.js';
-import { listTimelines, locate, type Target } from '../../../src/archive/locate.js';
-import { type ArchiveKeys, parseKeys } from '../../../src/archive/object-format.js';
-import { readState } from '../../../src/archive/reader.js';
-import { type ShippingLimits, shippingLimits } from '../../../src/archive/shipping.js';
-import { Verification } from '../../../src/archive/verify.js';
-import { afterChange, noUsers, toState } from '../../../src/auth/users.js';
-import type { RestoredPart } from '../../../src/backup/restored-node.js';
-import { noBytes, toHex, toMapKey } from '../../../src/base/bytes.js';
-import { systemClock } from '../../../src/base/clock.js';
-import { KeychainError } from '../../../src/base/errors.js';
-import { emptyRevision } from '../../../src/chain/ledger/fold.js';
-import { servingOf } from '../../../src/chain/protocol/views.js';
-import { isIn, namesOf } from '../../../src/data/key-range.js';
+} from '../../../src/copy/archive/archive.js';
+import type { ArchiveConfig } from '../../../src/copy/archive/archiver.js';
+import { parseSegment, timelineOf } from '../../../src/copy/archive/layout.js';
+import { listTimelines, locate, type Target } from '../../../src/copy/archive/locate.js';
+import { type ArchiveKeys, parseKeys } from '../../../src/copy/archive/object-format.js';
+import { readState } from '../../../src/copy/archive/reader.js';
+import { type ShippingLimits, shippingLimits } from '../../../src/copy/archive/shipping.js';
+import { Verification } from '../../../src/copy/archive/verify.js';
+import type { RestoredPart } from '../../../src/copy/backup/restored-node.js';
 import { AuthState } from '../../../src/gen/keychaindb/v1/auth.js';
 import type { ArchiveVitals } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import { ChainRecord } from '../../../src/gen/keychaindb/v1/log.js';
+import { afterChange, noUsers, toState } from '../../../src/model/auth/users.js';
+import { isIn, namesOf } from '../../../src/model/operations/key-range.js';
 import { CheckFailure, check } from '../base/check.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import { CommittedChanges, type LeasedObject } from './committed-changes.js';

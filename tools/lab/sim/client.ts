@@ -1,14 +1,14 @@
-import { tokenOf } from '../../../src/auth/token.js';
 import type { Clock } from '../../../src/base/clock.js';
 import { KeychainError } from '../../../src/base/errors.js';
 import { recordLevelKnown } from '../../../src/base/record-level.js';
 import { type AttemptResult, isFailed, runOperation } from '../../../src/client/attempts.js';
-import { isRead } from '../../../src/data/lookup.js';
 import type { Operation, OperationResult } from '../../../src/gen/keychaindb/v1/kv.js';
 import { KVService } from '../../../src/gen/keychaindb/v1/kv.js';
 import type { RequestId } from '../../../src/gen/keychaindb/v1/log.js';
-import { confirm, isFull, nextId, requestIds, take } from '../../../src/retry/request-ids.js';
-import { formatTraceparent } from '../../../src/wire/trace-context.js';
+import { tokenOf } from '../../../src/model/auth/token.js';
+import { isRead } from '../../../src/model/operations/lookup.js';
+import { confirm, isFull, nextId, requestIds, take } from '../../../src/rpc/retry/request-ids.js';
+import { formatTraceparent } from '../../../src/rpc/streams/trace-context.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import { requestName } from '../revisions/log-entry.js';
 import type { SimCluster } from './cluster.js';

@@ -2,7 +2,7 @@ import { equalBytes } from '../../../src/base/bytes.js';
 import { isSuspect } from '../../../src/chain/protocol/disputes.js';
 import { servingOf, sparesOf } from '../../../src/chain/protocol/views.js';
 import { type Member, MemberState, type View } from '../../../src/gen/keychaindb/v1/coordinator.js';
-import { isShort } from '../../../src/wire/members.js';
+import { isShort } from '../../../src/model/view.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import type { SimCluster } from './cluster.js';
 import { checkDefaultMinimum } from './copies.js';

@@ -1,7 +1,7 @@
 import { basename, dirname } from 'node:path';
-import { BlobEngine, type BlobOptions } from '../../../src/log/blob-engine.js';
-import { DataFolder, type Disposal, readIdentity } from '../../../src/log/data-folder.js';
-import type { StorageEngine } from '../../../src/log/engine.js';
+import { DataFolder, type Disposal, readIdentity } from '../../../src/log/directory/data-folder.js';
+import { BlobEngine, type BlobOptions } from '../../../src/log/engine/blob-engine.js';
+import type { StorageEngine } from '../../../src/log/engine/engine.js';
 import { isBlankStore } from '../../../src/server/admission.js';
 import type { Directories } from '../../../src/server/host.js';
 import { MemoryEngine } from '../base/memory-engine.js';

@@ -1,6 +1,6 @@
 import { MemberState } from '../../../src/gen/keychaindb/v1/coordinator.js';
-import { blockKey, blockPrefix, endOfPrefix } from '../../../src/log/keys.js';
-import { nameOf } from '../../../src/log/record.js';
+import { blockKey, blockPrefix, endOfPrefix } from '../../../src/log/engine/keys.js';
+import { nameOf } from '../../../src/log/engine/record.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import { objectKeys } from './alterations.js';
 import { canForget, canSpare } from './bearable-losses.js';

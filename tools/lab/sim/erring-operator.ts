@@ -1,13 +1,13 @@
 import { type StatusReport, statusReport } from '../../../src/api/status/report.js';
-import { restoredView } from '../../../src/backup/restore.js';
-import { type RestoredPart, restoreNode } from '../../../src/backup/restored-node.js';
 import { noBytes } from '../../../src/base/bytes.js';
 import { watermarkKey } from '../../../src/chain/store/node-store.js';
 import { registryOf, rethrow, storeLoneGroup } from '../../../src/coordinator/lone-group.js';
+import { restoredView } from '../../../src/copy/backup/restore.js';
+import { type RestoredPart, restoreNode } from '../../../src/copy/backup/restored-node.js';
 import { KVService, RangeEntry, RangeRequest } from '../../../src/gen/keychaindb/v1/kv.js';
-import { DataFolder } from '../../../src/log/data-folder.js';
-import { retriedVerbs } from '../../../src/retry/cluster-verbs.js';
+import { DataFolder } from '../../../src/log/directory/data-folder.js';
 import type { Definition } from '../../../src/rpc/method.js';
+import { retriedVerbs } from '../../../src/rpc/retry/cluster-verbs.js';
 import { healthyMsMin } from '../../../src/server/stores/policy.js';
 import { check } from '../base/check.js';
 import { MemoryEngine } from '../base/memory-engine.js';

@@ -1,5 +1,4 @@
 import { noBytes, toMapKey } from '../../../src/base/bytes.js';
-import type { Transaction } from '../../../src/data/transaction.js';
 import {
   KVService,
   type PutRequest,
@@ -10,6 +9,7 @@ import {
 import { LeaseService } from '../../../src/gen/etcdserverpb/lease.js';
 import type { KeyValue } from '../../../src/gen/mvccpb/kv.js';
 import { LockService } from '../../../src/gen/v3lockpb/lock.js';
+import type { Transaction } from '../../../src/model/operations/transaction.js';
 import { type Definition, StatusError } from '../../../src/rpc/method.js';
 import { type Network, TransportError } from '../../../src/rpc/network.js';
 import { check } from '../base/check.js';

@@ -4,7 +4,7 @@ import {
   type WatchResponse,
   WatchService,
 } from '../../../src/gen/etcdserverpb/watch.js';
-import type { Channel } from '../../../src/wire/channel.js';
+import type { Channel } from '../../../src/rpc/streams/channel.js';
 import { CheckFailure, check } from '../base/check.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import type { SimCluster } from './cluster.js';

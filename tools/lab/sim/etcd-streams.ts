@@ -1,6 +1,6 @@
-import { tokenOf, tokenTtlMsDefault } from '../../../src/auth/token.js';
 import { KeychainError } from '../../../src/base/errors.js';
 import { logBoundsDefault } from '../../../src/chain/protocol/limits.js';
+import { tokenOf, tokenTtlMsDefault } from '../../../src/model/auth/token.js';
 import { check } from '../base/check.js';
 import { SeededRandom } from '../base/seeded-random.js';
 import { SimClient } from './client.js';
@@ -34,7 +34,7 @@ const calm = {
 type Seen = EtcdClientOptions['seen'];
 
 /**
- * Clients like etcd's Go client watch through the real watch stream of `src/etcd`, while faults, compactions and slow reading happen
+ * Clients like etcd's Go client watch through the real watch stream of `src/api/etcd`, while faults, compactions and slow reading happen
  * and their token ages (R29, R30). Every second seed has spares. Throws at the first event that is lost or repeated.
  */
 export async function watchUnderFaults(seed: number): Promise<Seen> {

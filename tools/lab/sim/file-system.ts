@@ -1,6 +1,6 @@
-import type { DiskSpace } from '../../../src/log/engine.js';
-import { writeError } from '../../../src/log/rocks-status.js';
-import type { QuarantinedCopy } from '../../../src/log/set-aside.js';
+import type { QuarantinedCopy } from '../../../src/log/directory/set-aside.js';
+import type { DiskSpace } from '../../../src/log/engine/engine.js';
+import { writeError } from '../../../src/log/engine/rocks-status.js';
 import type { MemoryEngine, Volume } from '../base/memory-engine.js';
 
 /** As in production, the reserve of a store holds its views and some deletions, but not the data of a chain. */
@@ -49,7 +49,7 @@ export class FileSystem implements Volume {
     return Math.max(0, this.totalBytes - used);
   }
 
-  /** The reserve is freed just before a write would fail, and grows back when the disk has room (src/log/disk-space.ts). */
+  /** The reserve is freed just before a write would fail, and grows back when the disk has room (src/log/engine/disk-space.ts). */
   refusalOf(bytes: number): Error | undefined {
     if (this.failures > 0) return this.errors.failing;
     if (this.#freeBytes > this.totalBytes / 5) this.#reserveBytes = reserveBytes;

@@ -2,7 +2,7 @@ import type { Timing } from '../../../src/base/timing.js';
 import { type ComparePace, comparePaceDefault } from '../../../src/chain/protocol/comparison.js';
 import { logBoundsDefault } from '../../../src/chain/protocol/limits.js';
 import type { CompactionOptions } from '../../../src/chain/store/compaction.js';
-import type { OperationLimits } from '../../../src/data/limits.js';
+import type { OperationLimits } from '../../../src/model/operations/limits.js';
 import { noPages } from '../../../src/net/http/web-pages.js';
 import type { CoordinatorConfig, ServerConfig } from '../../../src/server/config.js';
 import type { SeededRandom } from '../base/seeded-random.js';

@@ -9,6 +9,7 @@ import { bytesOf, type Definition, type Method, StatusError } from '../../../src
 import { type CallOptions, type Network, TransportError } from '../../../src/rpc/network.js';
 import { RequestMemory } from '../../../src/rpc/request-memory.js';
 import { ResponseMemory } from '../../../src/rpc/response-budget.js';
+import type { Acceptor, Channel } from '../../../src/rpc/streams/channel.js';
 import type { ProcessHost, ProcessTelemetry, RoleObserver } from '../../../src/server/host.js';
 import { RecentLoad } from '../../../src/telemetry/load.js';
 import { Metrics } from '../../../src/telemetry/metrics.js';
@@ -16,7 +17,6 @@ import type { SpanSink } from '../../../src/telemetry/span.js';
 import { Traces } from '../../../src/telemetry/traces.js';
 import { Traffic } from '../../../src/telemetry/traffic.js';
 import { WallTime } from '../../../src/telemetry/wall-time.js';
-import type { Acceptor, Channel } from '../../../src/wire/channel.js';
 import type { Network as SimNetwork } from './network.js';
 import type { SimProcess } from './process.js';
 

@@ -1,5 +1,5 @@
 import { KVService } from '../../../src/gen/keychaindb/v1/kv.js';
-import { servingOf } from '../../../src/wire/members.js';
+import { servingOf } from '../../../src/model/view.js';
 import { check } from '../base/check.js';
 import type { SimCluster } from './cluster.js';
 import { type Ends, type LinkFaultKind, linkFaults } from './link-faults.js';

@@ -1,5 +1,5 @@
 import { KeychainError } from '../../../src/base/errors.js';
-import { txnRequestOf } from '../../../src/data/transaction.js';
+import { txnRequestOf } from '../../../src/model/operations/transaction.js';
 import { check } from '../base/check.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import { type Answer, type Asked, SimClient } from './client.js';

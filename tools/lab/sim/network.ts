@@ -8,8 +8,8 @@ import {
   channelQueueMax,
   connectMs,
   type Dialer,
-} from '../../../src/wire/channel.js';
-import type { ProbeAnswer, Prober } from '../../../src/wire/probe.js';
+} from '../../../src/rpc/streams/channel.js';
+import type { ProbeAnswer, Prober } from '../../../src/rpc/streams/probe.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import { LinkFaults, retransmissionMs } from './link-faults.js';
 import type { SimProcess } from './process.js';

@@ -2,7 +2,7 @@ import { recordLevelKnown } from '../../../src/base/record-level.js';
 import { ChainService, type PeerMessage } from '../../../src/gen/keychaindb/v1/chain.js';
 import type { View } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import { KVService, type SessionRequest } from '../../../src/gen/keychaindb/v1/kv.js';
-import type { Acceptor } from '../../../src/wire/channel.js';
+import type { Acceptor } from '../../../src/rpc/streams/channel.js';
 import { check } from '../base/check.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import type { Coverage } from './coverage.js';

@@ -1,8 +1,8 @@
 import { noBytes } from '../../../src/base/bytes.js';
 import { KeychainError } from '../../../src/base/errors.js';
-import type { Key, Transaction, TxnStep } from '../../../src/data/transaction.js';
 import type { RangeResponse } from '../../../src/gen/keychaindb/v1/kv.js';
 import type { RequestId } from '../../../src/gen/keychaindb/v1/log.js';
+import type { Key, Transaction, TxnStep } from '../../../src/model/operations/transaction.js';
 import { check } from '../base/check.js';
 import { assertRevisions } from '../revisions/check.js';
 import { requestName } from '../revisions/log-entry.js';

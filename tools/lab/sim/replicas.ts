@@ -1,8 +1,8 @@
 import { servingOf, sparesOf } from '../../../src/chain/protocol/views.js';
 import { decodeRegistry } from '../../../src/coordinator/registry/registry-state.js';
 import { replayEntries } from '../../../src/coordinator/registry-machine.js';
-import { BlobEngine } from '../../../src/log/blob-engine.js';
-import { readIdentity } from '../../../src/log/data-folder.js';
+import { readIdentity } from '../../../src/log/directory/data-folder.js';
+import { BlobEngine } from '../../../src/log/engine/blob-engine.js';
 import type { EventLog } from '../../../src/log/event-log.js';
 import { decodeHighWater } from '../../../src/log/high-water.js';
 import { openLog } from '../../../src/log/open-log.js';

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
-import { tokenOf } from '../../../src/auth/token.js';
 import { KeychainError } from '../../../src/base/errors.js';
 import { Access, type AuthChange } from '../../../src/gen/keychaindb/v1/auth.js';
+import { tokenOf } from '../../../src/model/auth/token.js';
 import { check } from '../base/check.js';
 import { SeededRandom } from '../base/seeded-random.js';
 import { type Asked, SimClient } from './client.js';

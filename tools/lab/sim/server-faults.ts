@@ -1,4 +1,4 @@
-import { removeServer } from '../../../src/retry/remove-server.js';
+import { removeServer } from '../../../src/rpc/retry/remove-server.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import { canSpare } from './bearable-losses.js';
 import type { Machine } from './machine.js';

@@ -1,4 +1,4 @@
-import { type Acceptor, type Channel, channelQueueMax } from '../../../src/wire/channel.js';
+import { type Acceptor, type Channel, channelQueueMax } from '../../../src/rpc/streams/channel.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import type { Schedule } from './schedule.js';
 

@@ -1,6 +1,6 @@
+import { contextOf } from '../../../src/rpc/streams/trace-context.js';
 import type { Span, SpanSink } from '../../../src/telemetry/span.js';
 import { traceIdNamed } from '../../../src/telemetry/span-ids.js';
-import { contextOf } from '../../../src/wire/trace-context.js';
 import { CheckFailure } from '../base/check.js';
 import type { Coverage } from './coverage.js';
 

@@ -7,9 +7,13 @@ import {
   type WatchRequest,
   type WatchResponse,
 } from '../../../src/gen/keychaindb/v1/kv.js';
-import { type OpenWatch, ResumingWatches, type WatchReader } from '../../../src/retry/watches.js';
-import { Keepalive } from '../../../src/wire/keepalive.js';
-import { pings } from '../../../src/wire/pings.js';
+import {
+  type OpenWatch,
+  ResumingWatches,
+  type WatchReader,
+} from '../../../src/rpc/retry/watches.js';
+import { Keepalive } from '../../../src/rpc/streams/keepalive.js';
+import { pings } from '../../../src/rpc/streams/pings.js';
 import { check } from '../base/check.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import { keyRangeOf } from '../revisions/key-range.js';

@@ -1,4 +1,8 @@
-import { type Transaction, type TxnStep, txnRequestOf } from '../../../src/data/transaction.js';
+import {
+  type Transaction,
+  type TxnStep,
+  txnRequestOf,
+} from '../../../src/model/operations/transaction.js';
 import { check } from '../base/check.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import { SimClient } from './client.js';

@@ -59,7 +59,7 @@ export interface SnapshotEnd {
   readonly mayBeBehind?: boolean | undefined;
 }
 
-/** A part of the committed log in an archive (src/archive/README.md). */
+/** A part of the committed log in an archive (src/copy/archive/README.md). */
 export interface ArchiveSegment {
   /** Of the entry before the first block; absent: the writer had compacted that entry. */
   readonly previousFingerprint?:

@@ -6,7 +6,7 @@ import { MessageReader as BinaryReader } from "../../../base/message-reader.js";
 import { MessageWriter as BinaryWriter } from "../../../base/message-writer.js";
 import { OperationError } from "./kv.js";
 
-/** The frames in which our own processes send the messages of a stream over TCP (src/wire/frames). */
+/** The frames in which our own processes send the messages of a stream over TCP (src/rpc/streams/frames). */
 
 /** The first frame, from the process that dials. */
 export interface StreamOpening {

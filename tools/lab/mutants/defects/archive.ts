@@ -1,7 +1,7 @@
 import { type Mutant, one } from './mutant.js';
 
 const defect = (name: string, file: string, find: string, put: string): Mutant =>
-  one(`archive: ${name}`, 'R37', `archive/${file}.ts`, find, put);
+  one(`archive: ${name}`, 'R37', `copy/archive/${file}.ts`, find, put);
 
 const ofTime = (name: string, file: string, find: string, put: string): Mutant =>
   one(`archive: ${name}`, 'R40', `chain/${file}.ts`, find, put);

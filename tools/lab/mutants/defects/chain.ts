@@ -72,7 +72,7 @@ export const chain: readonly Mutant[] = [
   one(
     'a restart keeps its place',
     'R5, R11',
-    'log/data-folder.ts',
+    'log/directory/data-folder.ts',
     'const incarnation = Math.max(least, Math.floor(wallMs));',
     'const incarnation = Math.max(this.#identity.incarnation, 1, 0 * least, 0 * wallMs);',
   ),
@@ -599,7 +599,7 @@ export const chain: readonly Mutant[] = [
   one(
     'the deletion of an absent key raises the revision',
     'R19',
-    'data/records.ts',
+    'model/operations/records.ts',
     'return changesData(record) ? revision + 1 : revision;',
     'return changesData(record) || writesOf(record).length > 0 ? revision + 1 : revision;',
   ),
@@ -655,7 +655,7 @@ export const chain: readonly Mutant[] = [
   one(
     'a write whose link was lost counts as not applied',
     'R15, client and proxy',
-    'retry/retry.ts',
+    'rpc/retry/retry.ts',
     "} else if (outcome.type === 'answered' || outcome.type === 'unsent') {",
     "} else if (outcome.type !== 'timedOut') {",
   ),

@@ -32,14 +32,14 @@ export const commitNotices: readonly Mutant[] = [
   one(
     'a staged result is released by the index alone',
     'R15',
-    'wire/staged-result.ts',
+    'rpc/streams/staged-result.ts',
     "if (watermark.generation > staged.generation) return 'unknown';",
     "if (watermark.index >= staged.index) return 'committed';",
   ),
   one(
     'a staged result is released one entry early',
     'R15',
-    'wire/staged-result.ts',
+    'rpc/streams/staged-result.ts',
     'watermark.index >= staged.index;',
     'watermark.index + 1 >= staged.index;',
   ),

@@ -116,7 +116,7 @@ export const links: readonly Mutant[] = [
   one(
     'links: the parts of a message keep no stream open',
     'N2',
-    'wire/keepalive.ts',
+    'rpc/streams/keepalive.ts',
     '    this.#hasHeard = true;\n    this.#isInMessage = true;\n',
     '',
   ),

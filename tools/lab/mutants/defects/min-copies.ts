@@ -102,14 +102,14 @@ export const minCopies: readonly Mutant[] = [
   one(
     'copies: any store may go on from a short view',
     'C4',
-    'wire/members.ts',
+    'model/view.ts',
     'view.eligible?.isNewChain === true',
     'isShort(view)',
   ),
   one(
     'copies: restored coordinators take the chain for new',
     'C4',
-    'backup/restore-coordinator.ts',
+    'copy/backup/restore-coordinator.ts',
     ', isNewChain: false',
     '',
   ),
@@ -123,7 +123,7 @@ export const minCopies: readonly Mutant[] = [
   one(
     'copies: an eligible spare cuts its staged entries',
     'C4, R32',
-    'wire/members.ts',
+    'model/view.ts',
     '!isEligible(view, spare)',
     'spare.spare',
   ),

@@ -74,7 +74,7 @@ export const replicas: readonly Mutant[] = [
   one(
     'replica: a spare follows while its former incarnation is in the chain',
     'R32, R10',
-    'wire/members.ts',
+    'model/view.ts',
     '!drained && !members.some((m) => m.id === id),',
     '!drained && members.length > id.length * 0,',
   ),

@@ -25,14 +25,14 @@ export const standby: readonly Mutant[] = [
   one(
     'standby: it takes a revision twice',
     'M1',
-    'data/standby.ts',
+    'model/operations/standby.ts',
     'request.revision === next',
     'request.revision <= next',
   ),
   one(
     'standby: an earlier term opens it',
     'M3',
-    'data/standby.ts',
+    'model/operations/standby.ts',
     'expectedTerm !== term',
     'expectedTerm > term',
   ),
@@ -53,7 +53,7 @@ export const standby: readonly Mutant[] = [
   one(
     'move: a series deletes a key that it has put',
     'M4',
-    'move/etcd-txn.ts',
+    'copy/move/etcd-txn.ts',
     'for (const { key } of puts) written.add(toMapKey(key));',
     'written.add(toMapKey(witnessOf(replay)));',
   ),

@@ -1,0 +1,175 @@
+import { toMapKey } from '../../base/bytes.js';
+import { isDamage, KeychainError } from '../../base/errors.js';
+import { isClockStep, refuseDoubtfulTime, type StampedState } from '../../chain/ledger/log-time.js';
+import type { RangeEntry } from '../../gen/keychaindb/v1/kv.js';
+import type { Envelope } from '../../gen/keychaindb/v1/log.js';
+import { isIn, namesOf } from '../../model/operations/key-range.js';
+import { followedBy } from '../backup/continuation.js';
+import type { RestoredPart } from '../backup/restored-node.js';
+import type { Archive } from './archive.js';
+import { type Point, pointOf, pointText } from './layout.js';
+import { isAfter, type Located, listTimelines, locate, type Target } from './locate.js';
+import { readSegment, SegmentChain } from './segments.js';
+import { readSnapshotLink, readSnapshotParts, type SnapshotLink } from './snapshots.js';
+
+/* Reads a past state from an archive: the newest snapshot before it, then the log. */
+
+export interface ReadProgress {
+  readonly pieces?: (count: number, total: number) => void;
+  readonly entries?: (count: number, total: number) => void;
+  readonly notice?: (text: string) => void;
+  /** Called with the state that was chosen and its wall time, before the last part. */
+  readonly reached?: (point: Point) => void;
+}
+
+/** Unreadable segments after which a reader stops looking for another copy of their entries. */
+const overlapsMax = 16;
+
+/** Gives `use` the state at the target, as the parts of a backup. If a snapshot is damaged, `use` is called again with an older one. */
+export async function readState<Result>(
+  located: Located,
+  use: (parts: AsyncIterable<RestoredPart>) => Promise<Result>,
+  progress: ReadProgress = {},
+): Promise<Result> {
+  const { archive } = located.timeline;
+  const [snapshot, next, ...older] = located.snapshots;
+  try {
+    const link = await readSnapshotLink(archive, snapshot);
+    const parts = readSnapshotParts(archive, snapshot, progress.pieces);
+    return await use(dated(followedBy(parts, entriesAfter(link, located, progress)), located));
+  } catch (error) {
+    const { message, metadata } = KeychainError.from(error);
+    if (!isDamage(error) || !metadata['object']?.startsWith(snapshot.folder)) throw error;
+    if (next === undefined) {
+      const remedy = 'no older snapshot leads to the target: `archive verify` shows what is whole';
+      throw new KeychainError('CORRUPT', `${message}, and ${remedy}`);
+    }
+    progress.notice?.(`${message}: beginning with an older snapshot`);
+    return readState({ ...located, snapshots: [next, ...older] }, use, progress);
+  }
+}
+
+/** A backup ends with a wall time, and an archive has log times (R40). */
+async function* dated(
+  parts: AsyncIterable<RestoredPart>,
+  { timeline }: Located,
+): AsyncIterable<RestoredPart> {
+  for await (const part of parts) {
+    if (part.$case !== 'end') yield part;
+    else
+      yield {
+        ...part,
+        value: { ...part.value, at: Math.max(0, part.value.at + timeline.clockOffsetMs) },
+      };
+  }
+}
+
+/** The keys with a prefix, sorted, as they were at a target. Rejects as `locate`. */
+export async function readKeys(
+  archive: Archive,
+  { prefix, ...target }: Target & { readonly prefix: Uint8Array },
+): Promise<{
+  readonly revision: number;
+  readonly time: number;
+  readonly entries: readonly RangeEntry[];
+}> {
+  const start = toMapKey(prefix);
+  return readState(locate(await listTimelines(archive), target), async (parts) => {
+    const found = new Map<string, RangeEntry>();
+    let [revision, time] = [0, 0];
+    for await (const { $case, value } of parts) {
+      if ($case === 'end') [revision, time] = [value.revision, value.at];
+      if ($case === 'deletedRange') {
+        const range = namesOf(value);
+        for (const name of found.keys()) if (isIn(range, name)) found.delete(name);
+      }
+      if ($case !== 'keys') continue;
+      for (const entry of value.put.filter(({ key }) => toMapKey(key).startsWith(start))) {
+        // A view would keep its whole object in memory.
+        const copy = { ...entry, key: Buffer.from(entry.key), value: Buffer.from(entry.value) };
+        found.set(toMapKey(entry.key), copy);
+      }
+      for (const key of value.deleted) found.delete(toMapKey(key));
+    }
+    const entries = [...found.values()].sort((a, b) => Buffer.compare(a.key, b.key));
+    return { revision, time, entries };
+  });
+}
+
+/** The entries from the first snapshot to the target. Throws CORRUPT at a hole, and BAD_REQUEST for a doubtful time. */
+async function* entriesAfter(
+  link: SnapshotLink,
+  located: Located,
+  progress: ReadProgress,
+): AsyncIterable<Envelope> {
+  const { timeline, target, snapshots } = located;
+  let reached = timeline.dated(snapshots[0]);
+  let last: Omit<StampedState, 'revision'> = { ...link, at: snapshots[0].time };
+  let next: Envelope | undefined;
+  try {
+    for await (const entries of segmentsAfter(link, located, progress)) {
+      for (const entry of entries) {
+        const point = timeline.dated(pointOf(entry));
+        next = isAfter(point, target) ? entry : undefined;
+        if (next !== undefined) break;
+        [reached, last] = [point, entry];
+        yield entry;
+      }
+      if (next !== undefined) break;
+    }
+  } catch (error) {
+    const { message, metadata } = KeychainError.from(error);
+    const isReached = reached.revision === target.revision || reached.index === target.index;
+    if (!isDamage(error) && !(isReached && metadata['key'])) throw error;
+    const remedy = `The log is whole through ${pointText(reached)}: accept the loss with --to-revision ${reached.revision}`;
+    if (!isReached) throw new KeychainError('CORRUPT', `${message}. ${remedy}`);
+  }
+  if (target.time !== undefined) {
+    refuseDoubtfulTime(
+      { time: target.time, clockOffsetMs: timeline.clockOffsetMs },
+      { ...last, revision: reached.revision },
+      next,
+    );
+    if (next !== undefined)
+      refuseFuture({ reached, next: timeline.dated(pointOf(next)) }, timeline.archive.clock.wall());
+  }
+  progress.reached?.(reached);
+}
+
+/** Such a clock was never corrected, or ran under 0.4.0, which logged no steps. */
+function refuseFuture({ reached, next }: Record<'reached' | 'next', Point>, now: number): void {
+  if (next.time < now || !isClockStep(next.time - now)) return;
+  const message = `that time is in a doubtful stretch: ${pointText(reached)} is followed by ${pointText(next)}, which is in the future. Find the revision with \`log dump\`, and name it with --to-revision`;
+  throw new KeychainError('BAD_REQUEST', message);
+}
+
+/** The new entries of each segment, to the end of the span. Throws CORRUPT unless each one follows the one before. */
+async function* segmentsAfter(
+  link: SnapshotLink,
+  { timeline, span }: Located,
+  progress: ReadProgress,
+): AsyncIterable<readonly Envelope[]> {
+  const { archive } = timeline;
+  const chain = new SegmentChain(link);
+  const read = archive.prefetch(timeline.segments(link.index + 1), async (it) =>
+    it.first > span.to.index ? undefined : readSegment(archive, it).catch(KeychainError.from),
+  );
+  let skipped = 0;
+  let unreadable: KeychainError | undefined;
+  for await (const segment of read) {
+    if (segment instanceof KeychainError) {
+      if (segment.metadata['object'] === undefined || ++skipped > overlapsMax)
+        throw unreadable ?? segment;
+      // Another shipper may have written the same entries.
+      unreadable ??= segment;
+      continue;
+    }
+    if (segment === undefined || segment.first > chain.index + 1) break;
+    yield chain.add(segment).flatMap(({ entries }) => entries);
+    progress.entries?.(chain.index - link.index, span.to.index - link.index);
+  }
+  if (chain.index < span.to.index)
+    throw (
+      unreadable ?? new KeychainError('CORRUPT', `the archive has lost entry ${chain.index + 1}`)
+    );
+}

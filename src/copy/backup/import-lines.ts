@@ -1,0 +1,220 @@
+import { Type } from '@sinclair/typebox';
+import { equalBytes, toMapKey } from '../../base/bytes.js';
+import { KeychainError } from '../../base/errors.js';
+import { checked, parseJson } from '../../base/json-input.js';
+import { isRemark, nearestName } from '../../base/nearest-name.js';
+import type { KeychainClient } from '../../client/keychain-client.js';
+import { atOnce } from '../import/at-once.js';
+
+/* Reads the lines that key-line.ts writes. It is a module of its own so that `export` starts without the schema library. */
+
+export interface LinesImport {
+  /** Names the lines in errors: a file, or stdin. */
+  readonly name: string;
+  readonly lines: AsyncIterable<string>;
+  readonly client: Pick<KeychainClient, 'txn'>;
+  /** Replace the values that keys have already. */
+  readonly overwrite: boolean;
+  /** Called after each transaction. */
+  readonly progress: (imported: Imported) => void;
+}
+
+/** Counts keys. */
+export interface Imported {
+  /** New ones, and with `overwrite` those with another value before. */
+  written: number;
+  /** That had the same value already. */
+  equal: number;
+  /** That had another value, and keep it. */
+  kept: number;
+  /** That belonged to a lease: their clients write them again. */
+  leased: number;
+}
+
+/** One key to store. */
+export interface KeyLine {
+  readonly key: Uint8Array;
+  readonly value: Uint8Array;
+  /** The key belonged to this lease. */
+  readonly lease?: string | undefined;
+}
+
+interface NumberedLine extends KeyLine {
+  readonly number: number;
+}
+
+/** Keys in a transaction, and bytes of them. */
+const keysMax = 128;
+const bytesMax = 1 << 20;
+const transactionsAtOnce = 8;
+const timeoutMs = 60_000;
+
+/**
+ * Stores the keys of all lines. Keys with the same value are not written, so the same import may run again after an
+ * interruption. Errors name the line; the lines before it are imported.
+ */
+export async function importLines(options: LinesImport): Promise<Imported> {
+  const imported: Imported = { written: 0, equal: 0, kept: 0, leased: 0 };
+  await atOnce(partsOf(options, imported), transactionsAtOnce, async (part) => {
+    await store(options, part, imported);
+    options.progress(imported);
+  });
+  return imported;
+}
+
+async function* partsOf(
+  { name, lines }: LinesImport,
+  imported: Imported,
+): AsyncIterable<readonly NumberedLine[]> {
+  let part: NumberedLine[] = [];
+  let names = new Set<string>();
+  let [number, bytes] = [0, 0];
+  try {
+    for await (const text of lines) {
+      number += 1;
+      if (text.trim() === '') continue;
+      const line = { ...parsedLine(text, `${name}, line ${number}`), number };
+      if (line.lease !== undefined) {
+        imported.leased += 1;
+        continue;
+      }
+      const size = line.key.byteLength + line.value.byteLength;
+      const isFull = part.length === keysMax || bytes + size > bytesMax;
+      // A transaction writes a key only once.
+      if (part.length > 0 && (isFull || names.has(toMapKey(line.key)))) {
+        yield part;
+        [part, names, bytes] = [[], new Set(), 0];
+      }
+      part.push(line);
+      names.add(toMapKey(line.key));
+      bytes += size;
+    }
+  } catch (thrown) {
+    // The lines before the wrong one are good.
+    if (part.length > 0) yield part;
+    throw thrown;
+  }
+  if (part.length > 0) yield part;
+}
+
+function parsedLine(text: string, place: string): KeyLine {
+  try {
+    return parseLine(text);
+  } catch (thrown) {
+    const { reason, message } = KeychainError.from(thrown);
+    throw new KeychainError(reason, `${place}: ${message}`, {}, thrown);
+  }
+}
+
+async function store(
+  { client, name, overwrite }: LinesImport,
+  part: readonly NumberedLine[],
+  imported: Imported,
+): Promise<void> {
+  try {
+    const others = await create(client, part, imported);
+    if (!overwrite) imported.kept += others.length;
+    else if (others.length > 0) {
+      const puts = others.map(({ key, value }) => ({ put: key, value }));
+      await client.txn({ success: puts }, { timeoutMs });
+      imported.written += others.length;
+    }
+  } catch (thrown) {
+    const { reason, message, metadata } = KeychainError.from(thrown);
+    const [first, last] = [part[0]?.number, part.at(-1)?.number];
+    const where = `${name}, lines ${first} to ${last}: ${message}`;
+    throw new KeychainError(
+      reason,
+      `${where}; import it again, which writes only what is missing`,
+      metadata,
+    );
+  }
+}
+
+/** Writes the keys that are absent. Returns the lines of keys that have another value. */
+async function create(
+  client: LinesImport['client'],
+  part: readonly NumberedLine[],
+  imported: Imported,
+): Promise<readonly NumberedLine[]> {
+  const steps = part.map(({ key, value }) => ({
+    txn: {
+      compare: [{ key, version: 0 }],
+      success: [{ put: key, value }],
+      failure: [{ get: key }],
+    },
+  }));
+  const { results } = await client.txn({ success: steps }, { timeoutMs });
+  return part.filter(({ value }, i) => {
+    const { succeeded = false, results: found = [] } = results[i]?.txn ?? {};
+    const isEqual = !succeeded && equalBytes(found[0]?.object?.value ?? value, value);
+    if (succeeded) imported.written += 1;
+    else if (isEqual) imported.equal += 1;
+    return !succeeded && !isEqual;
+  });
+}
+
+const text = Type.Optional(Type.String());
+/** The store assigns these itself. */
+const ignored = Type.Optional(Type.Unknown());
+const Line = Type.Object(
+  {
+    key: text,
+    keyBase64: text,
+    value: text,
+    valueBase64: text,
+    // Other programs write null, "", "0" or 0 for a key without a lease.
+    lease: Type.Optional(Type.Union([Type.String(), Type.Null(), Type.Number()])),
+    revision: ignored,
+    createRevision: ignored,
+    version: ignored,
+  },
+  { additionalProperties: false },
+);
+
+/** Fields by which other stores say that a key expires or is gone, or how its bytes are encoded. */
+const meaningful = /ttl|expir|lease|delet|tombstone|encod|base64|b64|hex|^(create|mod)_revision$/i;
+
+/** Files have further fields, such as `comment` or `owner`. A misspelt field stays, and so does one that would change the key. */
+function dropAnnotations(line: unknown): void {
+  if (typeof line !== 'object' || line === null) return;
+  for (const name of Object.keys(line)) {
+    const isNear = nearestName(name, Object.keys(Line.properties)) !== undefined;
+    if (isRemark(name) || !(isNear || meaningful.test(name))) Reflect.deleteProperty(line, name);
+  }
+}
+
+/** `export` writes these three as numbers; `get -o json` and the HTTP API write them as text. */
+function isOutputOfGet(value: unknown): boolean {
+  const { revision, createRevision, version } = Object(value);
+  return [revision, createRevision, version].every((each) => typeof each === 'string');
+}
+
+/** Throws KeychainError BAD_REQUEST. */
+export function parseLine(json: string): KeyLine {
+  const parsed = parseJson(json, { isLine: true, hint: '; each line holds one whole object' });
+  if (isOutputOfGet(parsed)) {
+    throw wrong(
+      'this is the output of `get -o json`, whose keys and values are base64: import the output of `export`',
+    );
+  }
+  const line = checked(Line, parsed, {}, dropAnnotations);
+  const key = bytesOf('key', line.key, line.keyBase64);
+  if (key.byteLength === 0) throw wrong('the key is empty: a key has at least one byte');
+  const lease = line.lease && line.lease !== '0' ? String(line.lease) : undefined;
+  return { key, value: bytesOf('value', line.value, line.valueBase64), lease };
+}
+
+function bytesOf(name: string, text?: string, base64?: string): Uint8Array {
+  if (text !== undefined && base64 === undefined) return Buffer.from(text);
+  if (text !== undefined || base64 === undefined) {
+    throw wrong(`one of ${name} and ${name}Base64 is wanted`);
+  }
+  const bytes = Buffer.from(base64, 'base64');
+  if (bytes.toString('base64') !== base64) throw wrong(`${name}Base64: this is no base64`);
+  return bytes;
+}
+
+function wrong(message: string): KeychainError {
+  return new KeychainError('BAD_REQUEST', message);
+}

@@ -1,0 +1,251 @@
+import { isIP } from 'node:net';
+import { checkServerIdentity } from 'node:tls';
+import {
+  type CallOptions,
+  Client,
+  type ClientDuplexStream,
+  credentials,
+  Metadata,
+  type MethodDefinition,
+  type ServiceError,
+  status,
+} from '@grpc/grpc-js';
+import { addressOf } from '../../base/address.js';
+import { type Clock, pause } from '../../base/clock.js';
+import { KeychainError, type Reason } from '../../base/errors.js';
+import { AuthService } from '../../gen/etcdserverpb/auth.js';
+import { BurstSender } from './burst.js';
+
+export interface EtcdAddress {
+  /** host:port of members of one cluster. One is used until it fails. */
+  readonly addresses: readonly string[];
+  readonly user?: { readonly name: string; readonly password: string };
+  /** PEM. Absent: without TLS. */
+  readonly tls?: { readonly ca?: Buffer; readonly key?: Buffer; readonly certificate?: Buffer };
+  readonly clock: Clock;
+  /** Tells the operator that etcd doesn't answer, or answers again. */
+  readonly say: (text: string) => void;
+  /** Milliseconds for which a call is repeated; by default two minutes. */
+  readonly retryForMs?: number;
+}
+
+const callMs = 20_000;
+const retryForMsDefault = 120_000;
+const retryMs = 200;
+const duringElection = /etcdserver: (no leader|leader changed|request timed out)/;
+const channelOptions = {
+  'grpc.max_receive_message_length': -1,
+  'grpc.max_reconnect_backoff_ms': 1_000,
+  // A watch would wait for ever at a member that has lost its power. etcd allows a ping every 5 s.
+  'grpc.keepalive_time_ms': 10_000,
+  'grpc.keepalive_timeout_ms': 10_000,
+};
+
+interface Member {
+  readonly address: string;
+  readonly client: Client;
+  readonly bursts: BurstSender;
+  /** Has the token of the user. */
+  metadata?: Promise<Metadata> | undefined;
+}
+
+/** Calls an etcd. All methods reject with KeychainError. */
+export class EtcdConnection {
+  readonly #options: EtcdAddress;
+  readonly #members: readonly Member[];
+  #failures = 0;
+  #hasAnswered = false;
+  #isSilent = false;
+
+  constructor(options: EtcdAddress) {
+    const { addresses, tls, clock } = options;
+    const files = tls && { ca: tls.ca, key: tls.key, cert: tls.certificate };
+    this.#options = options;
+    this.#members = addresses.map((address) => ({
+      address,
+      client: clientOf(address, tls),
+      bursts: new BurstSender(address, files, clock),
+    }));
+  }
+
+  /** Of the member in use. */
+  get address(): string {
+    return this.#member.address;
+  }
+
+  get #member(): Member {
+    return this.#members[this.#failures % this.#members.length] as Member;
+  }
+
+  /** Repeats the call while etcd cannot answer it. Only for calls that may run twice. */
+  async call<Request, Response>(
+    method: MethodDefinition<Request, Response>,
+    request: Request,
+  ): Promise<Response> {
+    const { clock, say, retryForMs = retryForMsDefault } = this.#options;
+    const until = clock.monotonic() + retryForMs;
+    for (let tries = 1; ; tries += 1) {
+      try {
+        const answer = await this.callOnce(method, request);
+        if (this.#isSilent) say(`etcd at ${this.address} answers again`);
+        this.#isSilent = false;
+        return answer;
+      } catch (thrown) {
+        const error = KeychainError.from(thrown);
+        if (error.status !== 'UNAVAILABLE') throw error;
+        this.#hasAnswered ||= duringElection.test(error.message);
+        if (tries <= this.#members.length) continue;
+        // The addresses may be wrong: say so at once.
+        if (!this.#hasAnswered) throw this.#neverReached(error);
+        if (clock.monotonic() > until) throw error;
+        if (!this.#isSilent) say(`${error.message}: trying again`);
+        this.#isSilent = true;
+      }
+      await pause(clock, retryMs);
+    }
+  }
+
+  #neverReached({ reason, message }: KeychainError): KeychainError {
+    const remedy =
+      this.#options.tls === undefined
+        ? 'Check the address. If etcd uses TLS, pass --etcd-cacert, --etcd-cert and --etcd-key'
+        : 'Check the address and the certificates';
+    return new KeychainError(
+      reason,
+      `${message.replace(/\.? Resolution note: *$/, '')}. ${remedy}`,
+    );
+  }
+
+  /** After NOT_SERVING the call may have been applied, or may be applied yet. */
+  callOnce<Request, Response>(
+    method: MethodDefinition<Request, Response>,
+    request: Request,
+  ): Promise<Response> {
+    return this.#atMember(async ({ client }, metadata) => {
+      const answer = await this.#send(client, method, request, metadata);
+      this.#hasAnswered = true;
+      return answer;
+    });
+  }
+
+  /** Like `callOnce`, so many times at once. */
+  burst<Request, Response>(
+    { path, requestSerialize, responseDeserialize }: MethodDefinition<Request, Response>,
+    request: Request,
+    times: number,
+  ): Promise<readonly Response[]> {
+    return this.#atMember(async ({ bursts }, metadata) => {
+      const answers = await bursts.send({
+        path,
+        headers: metadata.toHttp2Headers(),
+        request: requestSerialize(request),
+        times,
+        timeoutMs: callMs,
+      });
+      return answers.map((bytes) => responseDeserialize(bytes));
+    });
+  }
+
+  open<Request, Response>(
+    { path, requestSerialize, responseDeserialize }: MethodDefinition<Request, Response>,
+    options: CallOptions = {},
+  ): Promise<ClientDuplexStream<Request, Response>> {
+    return this.#atMember(async ({ client }, metadata) =>
+      client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, metadata, options),
+    );
+  }
+
+  close(): void {
+    for (const { client, bursts } of this.#members) {
+      client.close();
+      bursts.close();
+    }
+  }
+
+  /** After a failure the next call goes to the next member, and logs in again. */
+  async #atMember<Result>(
+    work: (member: Member, metadata: Metadata) => Promise<Result>,
+  ): Promise<Result> {
+    const member = this.#member;
+    try {
+      member.metadata ??= this.#authenticate(member.client);
+      return await work(member, await member.metadata);
+    } catch (thrown) {
+      const error = failureOf(thrown as ServiceError, member.address);
+      if (error.status === 'UNAVAILABLE') {
+        member.metadata = undefined;
+        if (member === this.#member) this.#failures += 1;
+      }
+      throw error;
+    }
+  }
+
+  async #authenticate(client: Client): Promise<Metadata> {
+    const metadata = new Metadata();
+    // A member that is cut off then refuses calls, and cancels its watches.
+    metadata.set('hasleader', 'true');
+    const { user } = this.#options;
+    if (user === undefined) return metadata;
+    const { token } = await this.#send(client, AuthService.authenticate, user, metadata);
+    metadata.set('token', token);
+    return metadata;
+  }
+
+  #send<Request, Response>(
+    client: Client,
+    { path, requestSerialize, responseDeserialize }: MethodDefinition<Request, Response>,
+    request: Request,
+    metadata: Metadata,
+  ): Promise<Response> {
+    const deadline = this.#options.clock.wall() + callMs;
+    return new Promise((resolve, reject) => {
+      client.makeUnaryRequest(
+        ...([path, requestSerialize, responseDeserialize, request, metadata] as const),
+        { deadline },
+        (error, answer) => (error === null ? resolve(answer as Response) : reject(error)),
+      );
+    });
+  }
+}
+
+function clientOf(address: string, tls: EtcdAddress['tls']): Client {
+  if (tls === undefined) return new Client(address, credentials.createInsecure(), channelOptions);
+  const { host } = addressOf(address);
+  const secure = credentials.createSsl(tls.ca, tls.key, tls.certificate, {
+    checkServerIdentity: (_, certificate) => checkServerIdentity(host, certificate),
+  });
+  // grpc-js always sends a server name, and Node warns if that is an IP address.
+  const serverName = isIP(host) === 0 ? host : 'etcd';
+  return new Client(address, secure, {
+    ...channelOptions,
+    'grpc.ssl_target_name_override': serverName,
+  });
+}
+
+/** etcd's errors differ only in their text. */
+const reasonsByText: readonly (readonly [RegExp, Reason])[] = [
+  [/required revision has been compacted/, 'COMPACTED'],
+  [/required revision is a future revision/, 'REVISION_NOT_FOUND'],
+  [/lease not found/, 'LEASE_NOT_FOUND'],
+  [/lease already exists/, 'LEASE_EXISTS'],
+  [/too many operations|request is too large|larger than max/, 'REQUEST_TOO_LARGE'],
+  [/revision of auth store is old|invalid auth token|too many requests/, 'NOT_SERVING'],
+  [/proposal dropped|context (canceled|deadline exceeded)|not a primary lessor/, 'NOT_SERVING'],
+];
+const transientCodes: readonly status[] = [
+  status.UNAVAILABLE,
+  status.DEADLINE_EXCEEDED,
+  status.UNAUTHENTICATED,
+  status.CANCELLED,
+  status.INTERNAL,
+];
+
+/** UNAVAILABLE: the same call may succeed later. */
+export function failureOf(
+  { code = status.UNKNOWN, message = '', details = message }: Partial<ServiceError>,
+  address: string,
+): KeychainError {
+  const known = reasonsByText.find(([text]) => text.test(details))?.[1];
+  const reason = known ?? (transientCodes.includes(code) ? 'NOT_SERVING' : 'BAD_REQUEST');
+  return new KeychainError(reason, `etcd at ${address}: ${details}`);
+}

@@ -1,0 +1,70 @@
+import { reasonStatus } from '../../base/errors.js';
+import type { Operation } from '../../gen/keychaindb/v1/kv.js';
+import type { UsersChange } from '../../model/auth/change.js';
+import { userIn } from '../../model/auth/token.js';
+import { keysOf } from '../../model/operations/lookup.js';
+import type { Asked } from '../../model/operations/operation.js';
+import { certifiedUser } from '../../rpc/certified-user.js';
+import type { AuditLog } from '../../telemetry/audit-log.js';
+import { keysText } from '../../telemetry/write-spans.js';
+
+/** Picks the answers that belong into the audit log: logins, refused calls, and the work of operators. */
+export class Audit {
+  readonly #report: AuditLog;
+  readonly #contentBytes: number;
+
+  /** @param contentBytes bytes of keys that an entry shows */
+  constructor(report: AuditLog, contentBytes: number) {
+    this.#report = report;
+    this.#contentBytes = contentBytes;
+  }
+
+  answered({ operation: asked, token }: Operation, reason: string): void {
+    if (asked === undefined) return;
+    const { $case: verb } = asked;
+    const isSwitch = asked.$case === 'changeStandby' && asked.value.change?.$case === 'mode';
+    const isWork = isSwitch || verb === 'login' || verb === 'changeAuth' || verb === 'compact';
+    const isBackup = asked.$case === 'getAuth' && asked.value.save === true;
+    if (!isWork && !isBackup && (!isRefusal(reason) || isForRevision(asked))) return;
+    const user = asked.$case === 'login' ? asked.value.user : claimedUser(token);
+    const change = asked.$case === 'changeAuth' ? textOf(asked.value.change?.change) : undefined;
+    const keys = this.#contentBytes > 0 ? keysText(keysOf(asked), this.#contentBytes) : '';
+    this.#report({
+      ...{ verb: isBackup ? 'backup' : verb, user, reason },
+      ...(change !== undefined && { change }),
+      ...(keys !== '' && { keys }),
+    });
+  }
+
+  watchEnded(token: string | undefined, reason: string): void {
+    if (isRefusal(reason)) this.#report({ verb: 'watch', user: claimedUser(token), reason });
+  }
+}
+
+/** The user that the certificate or the token of a caller names. The token is not checked. */
+export function claimedUser(token: string | undefined): string {
+  return certifiedUser(token) ?? userIn(token);
+}
+
+/** Does the caller lack a login or a right? */
+export function isRefusal(reason: string): boolean {
+  const status = reasonStatus(reason);
+  return status === 'UNAUTHENTICATED' || status === 'PERMISSION_DENIED';
+}
+
+/** For clients of etcd the proxy itself asks for the newest revision, or reads this key for it (`src/api/etcd/legacy.ts`). */
+function isForRevision(asked: Asked): boolean {
+  if (asked.$case === 'getRevision') return asked.value.readable === undefined;
+  return asked.$case === 'get' && asked.value.key.byteLength === 1 && asked.value.key[0] === 0;
+}
+
+/** The change and the names in it, never a password. */
+function textOf(change: UsersChange | undefined): string {
+  if (change === undefined) return '';
+  const { value } = change;
+  const names = ['name', 'user', 'role'].flatMap((field) => {
+    const name = (value as Readonly<Record<string, unknown>>)[field];
+    return typeof name === 'string' ? [name] : [];
+  });
+  return [change.$case, ...names].join(' ');
+}

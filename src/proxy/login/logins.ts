@@ -1,0 +1,143 @@
+import type { Clock } from '../../base/clock.js';
+import { deadlineMsDefault } from '../../base/limits.js';
+import type { Random } from '../../base/random.js';
+import type {
+  KeyChange,
+  Operation,
+  OperationResult,
+  WatchStart,
+} from '../../gen/keychaindb/v1/kv.js';
+import { isMendedByLogin } from '../../model/auth/token.js';
+import { whyNotCertified } from '../../model/operations/login.js';
+import { type Call, callerWaits, hostOf } from '../../rpc/call.js';
+import { certifiedUser } from '../../rpc/certified-user.js';
+import type { Edge } from '../../rpc/operations.js';
+import type { OpenWatch, ResumingWatches, WatchReader } from '../../rpc/retry/watches.js';
+import { errorResult } from '../../rpc/streams/operation-error.js';
+import { type Audit, isRefusal } from './audit.js';
+import { CertifiedUsers, type CertifiedUsersOptions, isOfNobody } from './certified-users.js';
+import { hasSecret, Secrets } from './secrets.js';
+
+/**
+ * Sees a result before it is counted, traced and audited. Undefined: the result is final. Otherwise it is replaced by another
+ * result, or by that of another operation.
+ */
+export type Resend = (result: OperationResult) => Promise<Operation | OperationResult> | undefined;
+
+/** Counts what the routing does not see: the time for passwords, and the changes for watches. */
+export interface LoginsMeter {
+  answered(
+    call: Call,
+    asked: Operation,
+    result: OperationResult['result'],
+    ms: number,
+    now: number,
+  ): void;
+  told(start: WatchStart, changes: readonly KeyChange[]): void;
+}
+
+export interface LoginsOptions extends Pick<CertifiedUsersOptions, 'namesUsers'> {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly audit: Audit | undefined;
+  readonly meter?: LoginsMeter | undefined;
+  /** Takes an operation to a node as it is. */
+  route(operation: Operation, edge: Edge, resend?: Resend): Promise<OperationResult>;
+}
+
+/** Turns the passwords and certificates of clients into the keys and tokens that nodes accept. */
+export class Logins {
+  /** Does the cluster need users, as far as the answers of nodes have shown? */
+  needsUsers = false;
+  readonly #options: LoginsOptions;
+  readonly #secrets: Secrets;
+  readonly #users: CertifiedUsers;
+
+  constructor(options: LoginsOptions) {
+    const { clock, random, audit, route, namesUsers } = options;
+    this.#options = options;
+    this.#secrets = new Secrets({
+      clock,
+      random,
+      audit,
+      ask: (asked) => this.#asCaller(asked, 'grpc'),
+    });
+    this.#users = new CertifiedUsers({ clock, namesUsers, ask: (asked) => route(asked, 'grpc') });
+  }
+
+  execute(asked: Operation, edge: Edge): Promise<OperationResult> {
+    if (hasSecret(asked.operation)) return this.#withSecret(asked, edge);
+    const claimed = whyNotCertified(asked);
+    if (claimed === undefined) return this.#asCaller(asked, edge);
+    this.#options.audit?.answered(asked, claimed.reason);
+    return Promise.resolve(errorResult(asked.id, claimed));
+  }
+
+  watch(watches: Pick<ResumingWatches, 'open'>, start: WatchStart, reader: WatchReader): OpenWatch {
+    const { audit, meter } = this.#options;
+    const audited: WatchReader = {
+      isFull: (changes) => reader.isFull(changes),
+      tell: (changes, revision) => {
+        meter?.told(start, changes);
+        reader.tell(changes, revision);
+      },
+      refuse: (error) => {
+        audit?.watchEnded(start.token, error.reason);
+        reader.refuse(error);
+      },
+    };
+    const user = certifiedUser(start.token);
+    if (user === undefined) return watches.open(start, audited);
+    return watches.open(start, audited, {
+      token: () => this.#users.tokenOf(user),
+      renewToken: async (refusal, refused) => {
+        if (!isMendedByLogin(refusal.reason)) throw refusal;
+        await this.#users
+          .newToken(user, refused, deadlineMsDefault)
+          .catch(() => Promise.reject(refusal));
+      },
+    });
+  }
+
+  /** Call this with the result of every routed operation. */
+  observe(result: OperationResult): void {
+    this.needsUsers = needsUsersBy(result) ?? this.needsUsers;
+  }
+
+  async #withSecret(asked: Operation, edge: Edge): Promise<OperationResult> {
+    const { clock, meter } = this.#options;
+    const call = typeof edge === 'string' ? undefined : edge;
+    const beganAt = clock.monotonic();
+    const source = call && hostOf(call.connection.peer);
+    const result = await this.#secrets.run(asked, callerWaits(asked), source);
+    const now = clock.monotonic();
+    if (call !== undefined) meter?.answered(call, asked, result.result, now - beganAt, now);
+    return result;
+  }
+
+  #asCaller(asked: Operation, edge: Edge): Promise<OperationResult> {
+    const { clock, route } = this.#options;
+    const user = certifiedUser(asked.token);
+    if (user === undefined) return route(asked, edge);
+    const sent = { ...asked, token: this.#users.tokenOf(user) };
+    const beganAt = clock.monotonic();
+    return route(sent, edge, (result) =>
+      isOfNobody(result) ? this.#users.named(user, sent, beganAt, result) : undefined,
+    );
+  }
+}
+
+/** Does the cluster need users? Undefined: this answer does not tell. */
+function needsUsersBy({ result }: OperationResult): boolean | undefined {
+  switch (result?.$case) {
+    case 'getAuth':
+      return result.value.enabled;
+    case 'getSalt':
+    case 'login':
+      return true;
+    case 'error':
+      return isRefusal(result.value.reason) || undefined;
+    default:
+      return undefined;
+  }
+}

@@ -1,0 +1,444 @@
+import { type Cancel, type Clock, pause } from '../../base/clock.js';
+import { KeychainError } from '../../base/errors.js';
+import { checkedSize, measure } from '../../base/message-check.js';
+import type { Random } from '../../base/random.js';
+import { type WatchRequest, type WatchResponse, WatchStart } from '../../gen/keychaindb/v1/kv.js';
+import type { Channel, ChannelHandler } from '../streams/channel.js';
+import { fromOperationError } from '../streams/operation-error.js';
+import type { WatchMemory } from '../streams/send-window.js';
+import { type WatchPart, WholeRevisions } from '../streams/watch-parts.js';
+import { Backoff } from './backoff.js';
+
+/*
+ * Watches that outlive the process that serves them, for a proxy toward nodes and for our client toward proxies. All that is kept for a
+ * watch is the first revision that its reader lacks (R24). So a lost stream, a slow reader and a refused token have the same remedy: the
+ * watch leaves the stream, and begins again at that revision under a new id. Late messages for the old id are ignored.
+ */
+
+/** What one watch tells its reader. */
+export interface WatchReader {
+  /**
+   * The reader doesn't keep up: it gets nothing more until `resume` is called.
+   * @param changes those that it would get now; absent: the watch is about to begin again
+   */
+  isFull(changes?: WatchResponse['changes']): boolean;
+  /** Every change through this revision; only whole revisions come. */
+  tell(changes: WatchResponse['changes'], revision: number): void;
+  /** The watch is over. */
+  refuse(error: KeychainError): void;
+}
+
+export interface OpenWatch {
+  /** The reader has caught up. */
+  resume(): void;
+  /**
+   * Asks how far the watch has come. The revision is at least that of every write that was acknowledged before, at any node (R21).
+   * @param told called once, when the reader has every change through the revision; never if the watch ends before
+   */
+  askProgress(told: (revision: number) => void): void;
+  close(): void;
+}
+
+/** The login of a watch that may outlive its token. */
+export interface WatchLogin {
+  token(): string | undefined;
+  /** Logs in again after this refusal of a token. Rejects with the error that ends the watch. */
+  renewToken(
+    refusal: KeychainError,
+    refused: string | undefined,
+    stillWaits: () => boolean,
+  ): Promise<unknown>;
+}
+
+/** Opens watches that outlive the processes that serve them. */
+export interface Watching {
+  open(start: WatchStart, reader: WatchReader): OpenWatch;
+}
+
+/** The watches that a proxy serves, in all its APIs. */
+export interface ClientWatches extends Watching {
+  readonly memory: WatchMemory;
+}
+
+export interface ListedWatch {
+  readonly start: WatchStart;
+  /** Its reader is slow, or no process serves it. */
+  readonly isPaused: boolean;
+}
+
+export interface ResumingWatchesOptions {
+  readonly clock: Clock;
+  readonly random: Random;
+  /** Opens a stream to a process that serves watches. Undefined: none is known now; call `connect` when one is. */
+  dial(handler: ChannelHandler<WatchResponse>): Channel<WatchRequest> | undefined;
+  /** The stream was lost: the next one goes to another process. */
+  lost(): void;
+  /** Uses a token, so that it stays valid (R29): no node knows of a paused watch. */
+  readonly useToken?: ((token: string) => void) | undefined;
+}
+
+interface Watch {
+  readonly start: WatchStart;
+  readonly reader: WatchReader;
+  readonly login: WatchLogin | undefined;
+  /** The token that was sent last. */
+  token: string | undefined;
+  /** Monotonic milliseconds of the last renewal, and how many tokens in a row were refused soon after theirs. */
+  renewedAt: number;
+  earlyRefusals: number;
+  isRenewing: boolean;
+  /** The first revision that the reader lacks; 0: the watch begins "now", and nobody has said yet when that is. */
+  next: number;
+  /** The id on the present stream; 0: the watch isn't there. */
+  id: number;
+  /** A process has accepted the watch. */
+  isAccepted: boolean;
+  parts: WholeRevisions;
+  /** Requests for progress: on their way on the present stream, and those that wait for an answer to the former. */
+  asked: Told[];
+  toAsk: Told[];
+}
+
+type Told = (revision: number) => void;
+
+/** Watches that begin with one message, and watches that end. Requests for progress all go in one, so that they get one answer. */
+const askedMax = 256;
+/** Bytes of one watch, and of the watches after which a message ends. */
+const askedBytesMax = 1 << 20;
+/** Milliseconds between two uses of the tokens of paused watches. */
+const useTokensMs = 1_000;
+/** If so many tokens in a row are refused within this time, another one would not help. */
+const earlyRefusalsMax = 3;
+const earlyMs = 1_000;
+/** A node revokes a token when it stages the change (R28). A login at another node gives a void one until the change has arrived there. */
+const revokedPauseMs = 1_000;
+
+/** Such a watch would end the stream of all watches, and each stream after it. */
+function whyUnsendable(start: WatchStart): KeychainError | undefined {
+  const bytes = measure(WatchStart, start);
+  if (typeof bytes !== 'number') return bytes;
+  if (bytes <= askedBytesMax) return undefined;
+  const message = `the keys and the token of the watch have about ${bytes} bytes and the limit is ${askedBytesMax}`;
+  return new KeychainError('KEY_TOO_LARGE', message, {
+    limit: String(askedBytesMax),
+    actual: String(bytes),
+  });
+}
+
+/** Many watches on one stream. */
+export class ResumingWatches implements Watching {
+  readonly #options: ResumingWatchesOptions;
+  readonly #watches = new Set<Watch>();
+  /** The watches on the present stream. */
+  readonly #byId = new Map<number, Watch>();
+  /** These are to begin on the present stream. */
+  readonly #starts = new Set<Watch>();
+  /** These were resumed in this turn. */
+  readonly #resumed = new Set<Watch>();
+  /** Watches on the present stream that are to tell their progress. */
+  readonly #progress = new Set<Watch>();
+  /** Ids on the present stream that are to end. */
+  #cancels: number[] = [];
+  #nextId = 1;
+  #channel: Channel<WatchRequest> | undefined;
+  /** The stream that `#ask` waits for. */
+  #busy: Channel<WatchRequest> | undefined;
+  readonly #backoff = new Backoff();
+  #cancelTimer: Cancel | undefined;
+  #cancelTokenUse: Cancel | undefined;
+  /** Set when this end is closed: why later watches are refused. */
+  #closed: KeychainError | undefined;
+  /** Changes that readers were told of: each counts once for each reader. */
+  events = 0;
+
+  constructor(options: ResumingWatchesOptions) {
+    this.#options = options;
+  }
+
+  get count(): number {
+    return this.#watches.size;
+  }
+
+  /** Watches that hear nothing now: their readers are slow, or no process serves them. */
+  get paused(): number {
+    return this.#watches.size - this.#byId.size;
+  }
+
+  *list(): Iterable<ListedWatch> {
+    for (const { start, id } of this.#watches) yield { start, isPaused: id === 0 };
+  }
+
+  open(start: WatchStart, reader: WatchReader, login?: WatchLogin): OpenWatch {
+    const watch: Watch = {
+      start,
+      reader,
+      login,
+      token: undefined,
+      renewedAt: Number.NEGATIVE_INFINITY,
+      earlyRefusals: 0,
+      isRenewing: false,
+      next: start.revision,
+      id: 0,
+      parts: new WholeRevisions(),
+      asked: [],
+      toAsk: [],
+      isAccepted: false,
+    };
+    const refusal = this.#closed ?? whyUnsendable(start);
+    if (refusal !== undefined) queueMicrotask(() => reader.refuse(refusal));
+    else {
+      this.#watches.add(watch);
+      this.#begin([watch]);
+    }
+    return {
+      resume: () => {
+        if (!this.#watches.has(watch) || watch.id !== 0) return;
+        if (this.#resumed.size === 0) queueMicrotask(() => this.#beginResumed());
+        this.#resumed.add(watch);
+      },
+      askProgress: (told) => {
+        watch.toAsk.push(told);
+        this.#askProgress(watch);
+      },
+      close: () => {
+        this.#watches.delete(watch);
+        this.#leave(watch);
+        if (this.#watches.size === 0) this.#hangUp('no watch is left');
+      },
+    };
+  }
+
+  /** Dials if there are watches, and no stream. */
+  connect(): void {
+    const isIdle = this.#channel === undefined && this.#cancelTimer === undefined;
+    if (!isIdle || this.#watches.size === 0) return;
+    let channel: Channel<WatchRequest> | undefined;
+    channel = this.#options.dial({
+      message: (response) => {
+        if (this.#channel === channel) this.#heard(response);
+      },
+      // A channel may close before `dial` has returned it.
+      closed: () => queueMicrotask(() => this.#lost(channel)),
+    });
+    this.#channel = channel;
+    if (channel !== undefined) {
+      this.#begin([...this.#watches].filter(({ reader }) => !reader.isFull()));
+    }
+  }
+
+  /** The present process serves no longer: another one goes on. */
+  move(reason: string): void {
+    this.#hangUp(reason);
+    this.connect();
+  }
+
+  /** Ends all watches. */
+  close(error: KeychainError): void {
+    this.#closed = error;
+    this.#cancelTimer?.();
+    this.#cancelTokenUse?.();
+    const watches = [...this.#watches];
+    this.#watches.clear();
+    this.#hangUp(error.message);
+    for (const { reader } of watches) reader.refuse(error);
+  }
+
+  /** The watch that lacks the oldest change comes first, so the watches of a slow reader take turns. */
+  #beginResumed(): void {
+    const paused = [...this.#resumed].filter((watch) => this.#watches.has(watch) && watch.id === 0);
+    this.#resumed.clear();
+    this.#begin(paused.sort((a, b) => a.next - b.next));
+  }
+
+  #begin(watches: readonly Watch[]): void {
+    if (this.#channel === undefined) {
+      this.connect();
+      return;
+    }
+    for (const watch of watches) if (!watch.isRenewing) this.#starts.add(watch);
+    this.#ask();
+  }
+
+  /** Sends one message at a time: a message for each watch of a burst would be too much for the stream. */
+  #ask(): void {
+    const channel = this.#channel;
+    const isAsking = (): boolean =>
+      this.#starts.size + this.#cancels.length + this.#progress.size > 0;
+    while (channel?.isClosed === false && isAsking()) {
+      if (channel.queued > 0) {
+        this.#askLater(channel);
+        return;
+      }
+      const cancel = this.#cancels.splice(0, askedMax);
+      // If the message is lost, everything is asked for again on the next stream.
+      const start = this.#nextStarts();
+      if (!channel.send({ start, cancel, progress: this.#nextProgress() }))
+        channel.close('it takes no message');
+    }
+  }
+
+  #askLater(channel: Channel<WatchRequest>): void {
+    if (this.#busy === channel) return;
+    this.#busy = channel;
+    void channel.drained().then(() => {
+      if (this.#busy !== channel) return;
+      this.#busy = undefined;
+      this.#ask();
+    });
+  }
+
+  #nextStarts(): readonly WatchStart[] {
+    const starts: WatchStart[] = [];
+    let bytes = 0;
+    for (const watch of this.#starts) {
+      if (starts.length === askedMax || bytes > askedBytesMax) break;
+      bytes += checkedSize(WatchStart, watch.start);
+      this.#starts.delete(watch);
+      watch.id = this.#nextId;
+      this.#nextId += 1;
+      watch.parts = new WholeRevisions();
+      this.#byId.set(watch.id, watch);
+      const token = watch.login === undefined ? watch.start.token : watch.login.token();
+      watch.token = token;
+      // This replaces the mark in `start`: a client can't mark its own watch as resumed through a proxy.
+      const resumed = watch.isAccepted || undefined;
+      starts.push({ ...watch.start, id: watch.id, revision: watch.next, token, resumed });
+      if (watch.toAsk.length > 0) this.#progress.add(watch);
+    }
+    return starts;
+  }
+
+  /** One request of a watch is on its way at a time: so its answer is clear. */
+  #askProgress(watch: Watch): void {
+    if (watch.id === 0 || watch.asked.length > 0 || watch.toAsk.length === 0) return;
+    if (this.#progress.size === 0) queueMicrotask(() => this.#ask());
+    this.#progress.add(watch);
+  }
+
+  #nextProgress(): readonly number[] {
+    const ids: number[] = [];
+    for (const watch of this.#progress) {
+      this.#progress.delete(watch);
+      [watch.asked, watch.toAsk] = [watch.toAsk, []];
+      ids.push(watch.id);
+    }
+    return ids;
+  }
+
+  /** The watch is on no stream: its requests for progress go to the next one. */
+  #take(watch: Watch): void {
+    watch.id = 0;
+    this.#progress.delete(watch);
+    [watch.asked, watch.toAsk] = [[], [...watch.asked, ...watch.toAsk]];
+  }
+
+  /** The other process sends nothing more for this watch. */
+  #leave(watch: Watch): void {
+    this.#starts.delete(watch);
+    if (!this.#byId.delete(watch.id)) return;
+    this.#cancels.push(watch.id);
+    this.#take(watch);
+    this.#ask();
+  }
+
+  #heard({ ids, error, ...part }: WatchResponse): void {
+    const refusal = error && fromOperationError(error);
+    if (refusal?.status === 'UNAVAILABLE') {
+      // The process is about to stop.
+      this.#channel?.close(refusal.message);
+      return;
+    }
+    for (const id of ids) {
+      const watch = this.#byId.get(id);
+      // The reader has ended the watch meanwhile.
+      if (watch === undefined) continue;
+      if (refusal === undefined) this.#tell(watch, part);
+      else void this.#refused(watch, refusal);
+    }
+  }
+
+  /** Ends the watch, unless a new token helps. */
+  async #refused(watch: Watch, refusal: KeychainError): Promise<void> {
+    const { clock } = this.#options;
+    this.#byId.delete(watch.id);
+    this.#take(watch);
+    const isEarly = clock.monotonic() - watch.renewedAt < earlyMs;
+    watch.earlyRefusals = isEarly ? watch.earlyRefusals + 1 : 0;
+    watch.isRenewing = true;
+    try {
+      if (watch.login === undefined || watch.earlyRefusals === earlyRefusalsMax) throw refusal;
+      if (isEarly && refusal.reason === 'TOKEN_REVOKED') await pause(clock, revokedPauseMs);
+      await watch.login.renewToken(refusal, watch.token, () => this.#watches.has(watch));
+    } catch (thrown) {
+      if (this.#watches.delete(watch)) watch.reader.refuse(KeychainError.from(thrown));
+      return;
+    }
+    watch.isRenewing = false;
+    watch.isAccepted = false;
+    watch.renewedAt = clock.monotonic();
+    if (this.#watches.has(watch)) this.#begin([watch]);
+  }
+
+  #tell(watch: Watch, part: WatchPart): void {
+    const { reader, parts } = watch;
+    const next = part.revision + 1;
+    this.#backoff.reset();
+    watch.isAccepted = true;
+    if (reader.isFull(part.changes)) {
+      // The watch lacks nothing before these changes, so a compaction up to there does not end it.
+      // A reader may wait for a message without changes, though: it comes again if the watch stays where it was.
+      watch.next = part.changes[0]?.revision ?? (watch.next || next);
+      this.#leave(watch);
+      if (watch.token !== undefined) this.#useTokensSoon();
+      return;
+    }
+    const whole = parts.take(part);
+    watch.next = next;
+    this.events += whole.length;
+    if (part.progress !== true || whole.length > 0) reader.tell(whole, part.revision);
+    if (part.progress !== true) return;
+    const { asked } = watch;
+    watch.asked = [];
+    for (const told of asked) told(part.revision);
+    this.#askProgress(watch);
+  }
+
+  #useTokensSoon(): void {
+    const { clock, useToken } = this.#options;
+    if (useToken === undefined) return;
+    this.#cancelTokenUse ??= clock.after(useTokensMs, () => {
+      this.#cancelTokenUse = undefined;
+      const tokens = new Set<string>();
+      for (const { id, token } of this.#watches) {
+        if (id === 0 && token !== undefined) tokens.add(token);
+      }
+      for (const token of tokens) useToken(token);
+      if (tokens.size > 0) this.#useTokensSoon();
+    });
+  }
+
+  #hangUp(reason: string): void {
+    const channel = this.#channel;
+    this.#forget();
+    channel?.close(reason);
+  }
+
+  #forget(): void {
+    this.#channel = undefined;
+    for (const watch of this.#byId.values()) this.#take(watch);
+    this.#byId.clear();
+    this.#starts.clear();
+    this.#cancels = [];
+  }
+
+  #lost(channel: Channel<WatchRequest> | undefined): void {
+    if (channel === undefined || this.#channel !== channel) return;
+    this.#forget();
+    this.#options.lost();
+    const { clock, random } = this.#options;
+    this.#cancelTimer = clock.after(this.#backoff.next(random), () => {
+      this.#cancelTimer = undefined;
+      this.connect();
+    });
+  }
+}
