@@ -8,7 +8,7 @@ interface List {
   readonly kvs: readonly { readonly value: string }[];
 }
 
-for (const release of ['0.2.0', '0.3.0', '0.4.0'] as const) {
+for (const release of ['0.2.0', '0.3.0', '0.4.0', '0.5.0'] as const) {
   t.test(`etcd’s reads work with nodes of ${release}`, needsHistory, async (t) => {
     const lab = await Lab.start({ nodes: 1, coordinators: 1, proxies: 1, from: mainOf(release) });
     t.teardown(() => lab.stop());

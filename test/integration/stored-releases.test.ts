@@ -7,6 +7,7 @@ import type { KeychainClient } from '../../src/client/client.js';
 import { listTimelines } from '../../src/copy/archive/locate.js';
 import { openArchive } from '../../src/copy/archive/open.js';
 import { restoreInto, runVerb } from '../../tools/lab/processes/restored.js';
+import { deletedKey, indexedValues, laterValues } from '../../tools/lab/samples/large-values.js';
 import { planLab } from '../support/labs.js';
 import { restoreServer, serverIn, startServer } from '../support/lone-server.js';
 import { releases } from '../support/release-builds.js';
@@ -49,6 +50,25 @@ for (const version of versions) {
   t.test(`a backup of ${version} restores its keys, lease and users`, async (t) => {
     const server = await restoreServer(join(root, version, 'backup'), join(testDir(t), 'data'));
     await hasAllData(t, startServer(t, server));
+  });
+}
+
+// Blob files came with 0.5.0. test/fixtures/fixtures.test.ts checks that these stores have them.
+for (const version of versions.slice(2)) {
+  t.test(`a server of ${version} with blob files and a saved index opens whole`, async (t) => {
+    const dataDir = join(testDir(t), 'data');
+    cpSync(join(root, version, 'server-with-blobs'), dataDir, { recursive: true });
+    const server = await serverIn(dataDir);
+    const client = startServer(t, server)();
+    const valuesAt = async (options: { revision?: number }): Promise<Map<string, Buffer>> => {
+      const { entries } = await client.range({ prefix: 'large/', ...options });
+      return new Map(entries.map(({ key, value }) => [`${Buffer.from(key)}`, Buffer.from(value)]));
+    };
+    const newest = new Map([...indexedValues, ...laterValues]);
+    newest.delete(deletedKey);
+    t.same(await valuesAt({}), newest);
+    t.same(await valuesAt({ revision: 2 }), indexedValues, 'the overwritten values, too');
+    t.notOk(existsSync(join(dataDir, 'node/set-aside')), 'the node has kept its store');
   });
 }
 

@@ -66,7 +66,7 @@ export const groups: Readonly<Record<string, Group>> = {
   },
   upgrade: {
     paths: ['proto', 'src/gen', 'src/base', 'src/cmd/demo', 'test/fixtures'],
-    files: ['upgrade', 'upgrade-to-servers', 'large-upgrade', 'demo-reopened'],
+    files: ['upgrade', 'upgrade-at-rest', 'upgrade-to-servers', 'large-upgrade', 'demo-reopened'],
   },
   clients: {
     paths: [

@@ -24,11 +24,12 @@ export async function restoreServer(backup: string, dataDir: string): Promise<La
   return server;
 }
 
-/** Returns a function that connects as a user with the password `secret`. All ends with the test. */
-export function startServer(t: Test, server: LabProcess): (user: string) => KeychainClient {
+/** Returns a function that connects as a user with the password `secret`, or as nobody. All ends with the test. */
+export function startServer(t: Test, server: LabProcess): (user?: string) => KeychainClient {
   const lab = Lab.around([server], server.dataDir);
   lab.start(id, openSync(`${server.dataDir}.log`, 'a'));
   t.teardown(() => lab.stop());
-  const options = { endpoints: [server.grpc], timeoutMs: 60_000, password: 'secret' };
-  return (user) => clientFor(t, { ...options, user });
+  const options = { endpoints: [server.grpc], timeoutMs: 60_000 };
+  return (user) =>
+    clientFor(t, user === undefined ? options : { ...options, user, password: 'secret' });
 }

@@ -181,7 +181,8 @@ export class OldCluster {
   async roll(): Promise<void> {
     for (const { id } of this.lab.processes) {
       const { minCopies } = await this.lab.serving(this.nodes, timeoutMs);
-      assert.equal(minCopies, undefined, `${id} is still old, and would not obey a minimum`);
+      if (this.release >= '0.5.0') assert.equal(minCopies, 2, 'the minimum of copies stays');
+      else assert.equal(minCopies, undefined, `${id} is still old, and would not obey a minimum`);
       await this.restart([id], main, 'SIGTERM');
     }
     await this.hasMinimum();

@@ -1,6 +1,6 @@
 /* The released commits, built from this repository's history with their own locked packages. */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
@@ -11,6 +11,7 @@ export const releases = {
   '0.2.0': 'da37742',
   '0.3.0': 'd3f3a722',
   '0.4.0': '1bfe6d2c',
+  '0.5.0': 'd16fa10d',
 } as const;
 export type Release = keyof typeof releases;
 
@@ -36,6 +37,9 @@ export function built(release: Release): string {
   // Today's compiler emits the same JavaScript in a twentieth of the time.
   const compiler = join(root, 'node_modules/typescript-native/bin/tsc');
   execFileSync(process.execPath, [compiler, '-p', '.', '--noCheck'], { cwd });
+  // From 0.5.0 on, main.js loads a bundle, whose tools are not installed here. The modules are the same program.
+  mkdirSync(join(cwd, 'dist/program'));
+  writeFileSync(join(cwd, 'dist/program/program.js'), "export * from '../src/cmd/program.js';");
   // Another test file may have built it meanwhile.
   if (existsSync(place)) rmSync(cwd, { recursive: true });
   else renameSync(cwd, place);

@@ -10,7 +10,9 @@ import protobuf from 'protobufjs';
 import { version } from '../../src/base/version.js';
 import { archived, loseAll, planArchived, restoreFirst, useArchiveKey } from './archive/servers.js';
 import { Lab, type LabProcess, main } from './processes/cluster.js';
+import { call } from './processes/members.js';
 import { codecs, toPlain } from './samples/codecs.js';
+import { deletedKey, indexedValues, laterValues } from './samples/large-values.js';
 
 const protos = new protobuf.Root();
 protos.resolvePath = (_, file) => join('proto', file);
@@ -72,10 +74,10 @@ for (const [name, codec] of codecs) {
 const lines = messages.map((message) => `  ${JSON.stringify(message)}`).join(',\n');
 writeFileSync(join(dir, 'messages.json'), `[\n${lines}\n]\n`);
 
-function keep({ id, dataDir }: LabProcess): void {
+function keep({ id, dataDir }: LabProcess, name = id): void {
   // RocksDB's own notes, its lock and the reserved space are no data.
   const filter = (file: string): boolean => !/^LOG|^LOCK$|^OPTIONS|^reserve$/.test(basename(file));
-  cpSync(dataDir, join(dir, id), { recursive: true, filter });
+  cpSync(dataDir, join(dir, name), { recursive: true, filter });
 }
 
 /** A node and a coordinator that were killed: their data is in the write-ahead log. */
@@ -117,6 +119,36 @@ async function writeServer(lab: Lab): Promise<void> {
   keep(server);
 }
 
+/**
+ * A server saves its index only from 131,072 versions on, which would make a fixture of megabytes. This flag of Node lowers that number
+ * in a server that runs from its modules.
+ */
+function savingEarly(): string {
+  const compaction = new URL('../../src/chain/store/compaction.js', import.meta.url);
+  const script = `(await import('${compaction}')).compactionDefault.unsavedMin = ${indexedValues.size};`;
+  return `--import=data:text/javascript,${encodeURIComponent(script)}`;
+}
+
+/** A killed server with blob files and a saved index. Some keys have changed since the index was saved. */
+async function writeBlobs(lab: Lab): Promise<void> {
+  const server = lab.named('server-1');
+  await lab.kill(server.id, 'SIGTERM');
+  server.argv = server.argv.toSpliced(1, 0, savingEarly());
+  server.env = { KEYCHAINDB_BUNDLE: 'off' };
+  await lab.launch(server.id);
+  const client = lab.client({ timeoutMs: 60_000 });
+  // Only a batch of 32 KiB or more goes to a blob file.
+  const putAll = (values: ReadonlyMap<string, Buffer>): Promise<unknown> =>
+    client.txn({ success: [...values].map(([put, value]) => ({ put, value })) });
+  await putAll(indexedValues);
+  // This call returns when the upkeep of the store has run.
+  await call(server, 'maintenance/defragment', {});
+  await putAll(laterValues);
+  await client.delete(deletedKey);
+  await lab.kill(server.id);
+  keep(server, 'server-with-blobs');
+}
+
 /** An encrypted archive with two timelines: the second one begins with a restore to revision 4 of the first. */
 async function writeArchive(lab: Lab, url: string): Promise<void> {
   await lab.launch();
@@ -139,6 +171,7 @@ async function writeArchive(lab: Lab, url: string): Promise<void> {
 for (const [shape, write] of [
   [{ nodes: 1, coordinators: 1 }, writeRoles],
   [{ servers: 1, args: ['--log-entries-max', '40'] }, writeServer],
+  [{ servers: 1 }, writeBlobs],
 ] as const) {
   const lab = await Lab.start(shape);
   await write(lab).finally(() => lab.stop());
@@ -148,5 +181,5 @@ const archive = resolve(dir, 'archive');
 const archiving = await planArchived(archive, { count: 1 });
 await writeArchive(archiving, archive).finally(() => archiving.stop());
 process.stdout.write(
-  `${messages.length} messages, three data directories, a backup and an archive in ${dir}\n`,
+  `${messages.length} messages, four data directories, a backup and an archive in ${dir}\n`,
 );
