@@ -35,6 +35,7 @@ import type {
 import type { DurableBatch, EventLog } from '../log/event-log.js';
 import { Loop } from '../log/loop/loop.js';
 import type { Subscribers } from '../log/loop/subscribers.js';
+import type { Records } from '../log/records.js';
 import { Tickets } from '../model/auth/tickets.js';
 import { tokenTtlMsDefault } from '../model/auth/token.js';
 import type { OperationLimits } from '../model/operations/limits.js';
@@ -99,6 +100,7 @@ export interface NodeOptions {
   readonly clusterClock?: ClusterClock;
   readonly timing: Timing;
   readonly log: EventLog;
+  readonly records: Records;
   /** Ask to be a member. */
   readonly join: boolean;
   /** Ask to be added as a spare, even if the chain is not full. */
@@ -109,7 +111,7 @@ export interface NodeOptions {
   /** Version of the program, for people. */
   readonly version?: string;
   /** The newest level of records that this node reads; by default that of this program. */
-  readonly records?: number;
+  readonly recordLevel?: number;
   readonly peers: Dialer<PeerMessage, PeerMessage>;
   readonly links: Dialer<FollowUp, FollowDown>;
   readonly probes: Dialer<ProbeRequest, ProbeResponse>;
@@ -152,9 +154,9 @@ export interface Removal {
 
 /** Starts a chain node on its log. Throws KeychainError CORRUPT if records of the store are missing. */
 export async function startNode(options: NodeOptions): Promise<NodeHandle> {
-  const { log, objectCacheBytes: cacheBytes = objectCacheBytesDefault } = options;
-  const remembered = await remember(log);
-  const versions = new VersionStore(log, { cacheBytes, leafKeys: options.indexLeafKeys });
+  const { objectCacheBytes: cacheBytes = objectCacheBytesDefault } = options;
+  const remembered = await remember(options);
+  const versions = new VersionStore(options, { cacheBytes, leafKeys: options.indexLeafKeys });
   const damage = await versions.open(remembered.ledger?.watermark.index ?? 0);
   const node = new NodeHandle(options, remembered, versions);
   if (damage !== undefined) node.damaged(damage);
@@ -208,18 +210,19 @@ export class NodeHandle {
   #fitCacheAt = 0;
 
   constructor(options: NodeOptions, remembered: Remembered, versions: VersionStore) {
-    const { identity, chainId, clock, log, timing, limits, notice, coordinators } = options;
+    const { identity, chainId, clock, records, timing, limits, notice, coordinators } = options;
     const { telemetry = { meter: new NodeMeter() }, tokenTtlMs = tokenTtlMsDefault } = options;
     const { heartbeatMs: everyMs, detectionMs: silenceMs } = timing;
     const pace = { ...compactionDefault, ...options.compaction };
     const rules = { limits, pace: options.compare, silenceMs: options.sessionSilenceMs };
-    const start = { ...rules, bounds: pace.bounds, disk: log.space() };
+    const start = { ...rules, bounds: pace.bounds, disk: records.space() };
     const state = startState(identity, chainId, timing, clock.monotonic(), remembered, start);
     this.#clusterClock = options.clusterClock ?? new ClusterClock(clock);
     const tickets = new Tickets(() => state.ledger, this.#clusterClock, tokenTtlMs);
     const watch = new Keepalive({ clock, everyMs, silenceMs });
     const [give, now, stored] = [this.#give, this.#now, this.#stored];
-    const parts = { state, clock, log, versions, tickets, notice, give, now, stored, pace };
+    const store = { log: options.log, records };
+    const parts = { state, clock, ...store, versions, tickets, notice, give, now, stored, pace };
     this.#options = options;
     this.state = state;
     this.versions = versions;
@@ -229,16 +232,16 @@ export class NodeHandle {
       this.#onRemoved = resolve;
     });
     const summaries = new LogSummaries(pace.bounds);
-    this.#changes = new CommitChanges(log, versions, summaries);
-    this.#hasher = new StoreHasher(log, versions, stored);
-    this.#views = new SeenViews(state, log, (view) => {
+    this.#changes = new CommitChanges(records, versions, summaries);
+    this.#hasher = new StoreHasher(store, versions, stored);
+    this.#views = new SeenViews(state, records, (view) => {
       give({ type: 'ViewPersisted', view, now: now() });
     });
     this.#meter = telemetry.meter;
     this.#meter.incarnations += 1;
     this.#vitals = new Vitals(options, this.#meter.pauses);
     this.#hops = new Hops((slot, block, cut) => this.tracing.passed(slot, block, cut));
-    this.tracing = new NodeTracing(state, log, clock, telemetry, this.#hops);
+    this.tracing = new NodeTracing(state, store, clock, telemetry, this.#hops);
     this.#pending = new PendingRequests(parts, (of, result) => this.tracing.answered(of, result));
     this.#reads = new Reads(parts, this.#pending);
     this.#writes = new Writes(parts, this.#pending, options.random);
@@ -265,7 +268,7 @@ export class NodeHandle {
     this.acceptProbe = this.#own(this.#probes.accept);
     this.acceptOperations = this.#own((channel) => this.#acceptOperations(channel));
     this.acceptWatch = this.#own(this.watches.accept);
-    this.#synced = log.durable$.subscribe((batch) => this.#onSynced(batch));
+    this.#synced = store.log.durable$.subscribe((batch) => this.#onSynced(batch));
     this.#heartbeats = new Heartbeats(
       coordinators.addresses,
       watch.dialer(coordinators.dialer, pings.heartbeat),
@@ -293,11 +296,11 @@ export class NodeHandle {
 
   #newLoop(): Loop<ChainInput, ChainEvent, ChainEffect> {
     const { state, watches, links, tracing } = this;
-    const { log, clock, fatal } = this.#options;
+    const { clock, fatal } = this.#options;
     const changes = this.#changes;
     const loop = new Loop<ChainInput, ChainEvent, ChainEffect>({
       step: (input) => step(state, input, changes),
-      log: new NodeLog(state, log),
+      log: new NodeLog(state, this.#options),
       effects: this.#effects(),
       turned: (input) => {
         this.#writes.turned(input);
@@ -330,7 +333,7 @@ export class NodeHandle {
   }
 
   #effects(): Subscribers<ChainEffect> {
-    const { log, clock, compare = comparePaceDefault } = this.#options;
+    const { clock, compare = comparePaceDefault } = this.#options;
     const committed = {
       watermark: () => this.state.ledger.watermark,
       state: () => new StoredState(this.versions, this.state.ledger.committedRevision),
@@ -338,7 +341,7 @@ export class NodeHandle {
     };
     return {
       ...this.links.effects,
-      ...new StateScan(log, clock, compare, committed, this.#give).effects,
+      ...new StateScan(this.#options, clock, compare, committed, this.#give).effects,
       say: ({ to, message }) => this.#peers.say(to.address, message),
       refuse: ({ token, reason, message }) => {
         this.#pending.settle(token, new KeychainError(reason, message));
@@ -406,7 +409,7 @@ export class NodeHandle {
   /** Resolves when a restart would find all commits so far, also after a power cut. */
   syncCommits(): Promise<void> {
     this.#changes.store();
-    this.#options.log.record([], { sync: true });
+    this.#options.records.write([], { sync: true });
     return this.#options.log.settled();
   }
 
@@ -421,20 +424,20 @@ export class NodeHandle {
   }
 
   #tick(): void {
-    const { log } = this.#options;
+    const { records } = this.#options;
     const { now, wall, clockCorrectionMs } = this.#clusterClock.read();
     this.#vitals.ticked(now, this.#ticks.everyMs);
     this.#vitals.noteCommits(this.state.ledger);
     this.#probes.tick();
     if (needsProbes(this.state)) this.#vitals.probe();
     this.#changes.look(now);
-    if (log.damage !== undefined && !isDamaged(this.state)) this.damaged(log.damage);
+    if (records.damage !== undefined && !isDamaged(this.state)) this.damaged(records.damage);
     const { bytes, pastVersions, live } = this.versions.index;
     const dataBytes = this.state.transferred?.bytes ?? bytes;
     const health = this.#options.health?.();
     const isHeapFull =
       health !== undefined && health.heapBytes >= heapFullShare * health.heapBytesMax;
-    const space = { disk: log.space(), dataBytes, pastVersions, keys: live.keys, isHeapFull };
+    const space = { disk: records.space(), dataBytes, pastVersions, keys: live.keys, isHeapFull };
     this.#loop.give({ type: 'Ticked', now, wall, space, clockCorrectionMs });
     const uses = this.#tickets.report(now);
     if (uses.length > 0) this.#loop.give({ type: 'TokensUsed', uses, now });
@@ -497,7 +500,7 @@ export class NodeHandle {
   #heartbeat(lateMs: number): NodeHeartbeat {
     const { state } = this;
     const now = this.#now();
-    const { join, spare, version = '', records = recordLevelKnown } = this.#options;
+    const { join, spare, version = '', recordLevel: records = recordLevelKnown } = this.#options;
     const stuckMs = Math.max(this.#vitals.stuckMs, this.links.faults.lastedMs(now));
     const beat = heartbeatOf(
       state,

@@ -6,6 +6,7 @@ import type { ProcessUsage } from '../base/process-usage.js';
 import type { Timing } from '../base/timing.js';
 import type { NodeVitals } from '../gen/keychaindb/v1/coordinator.js';
 import type { EventLog } from '../log/event-log.js';
+import type { Records } from '../log/records.js';
 import type { SpaceReport } from './protocol/space.js';
 import type { NodeState } from './protocol/state.js';
 import { countsIn } from './protocol/views.js';
@@ -18,7 +19,8 @@ import { countsIn } from './protocol/views.js';
 export interface VitalsParts {
   readonly clock: Pick<Clock, 'monotonic'>;
   readonly timing: Pick<Timing, 'heartbeatMs' | 'detectionMs'>;
-  readonly log: Pick<EventLog, 'last' | 'synced' | 'space' | 'record'>;
+  readonly log: Pick<EventLog, 'last' | 'synced'>;
+  readonly records: Pick<Records, 'space' | 'write'>;
   readonly usage?: ProcessUsage | undefined;
 }
 
@@ -109,7 +111,7 @@ export class Vitals {
   probe(): void {
     const idleMs = this.#awake.monotonic() - (this.#syncs.at(-1)?.at ?? this.#startedAt);
     if (this.#syncingSince !== undefined || idleMs < probeMs) return;
-    this.#parts.log.record([], { sync: true });
+    this.#parts.records.write([], { sync: true });
     this.syncAsked();
   }
 
@@ -143,7 +145,7 @@ export class Vitals {
   }
 
   report(now: number): Omit<NodeVitals, keyof SpaceReport> {
-    const { log, usage } = this.#parts;
+    const { records, usage } = this.#parts;
     const awake = this.#awake.monotonic();
     const recent = this.#syncs.filter(({ at }) => awake - at < windowMs);
     const syncs = (recent.length > 0 ? recent : this.#syncs.slice(-1)).map(({ ms }) => ms);
@@ -158,7 +160,7 @@ export class Vitals {
     if (now - this.#resident.at >= windowMs) {
       this.#resident = { at: now, bytes: usage?.residentBytes() ?? 0 };
     }
-    const space = log.space();
+    const space = records.space();
     return {
       diskFreeBytes: space?.freeBytes ?? 0,
       diskTotalBytes: space?.totalBytes ?? 0,

@@ -59,7 +59,7 @@ export async function storeLoneGroup(
   await folder.bindCluster(clusterId);
   if (view.records > 0) await folder.raiseFormat(formatOfRecords(view.records));
   const failure$ = new ReplaySubject<never>();
-  const { log } = await openLog({ engine: folder.engine, fatal: (error) => failure$.error(error) });
+  const store = await openLog({ engine: folder.engine, fatal: (error) => failure$.error(error) });
   const members = [{ id, address, learner: false, seen: true }];
   const snapshot = { at, time, group: { members, removed }, state: encodeRegistry(registry) };
   const durable = emptyDurable();
@@ -68,10 +68,10 @@ export async function storeLoneGroup(
     { type: 'SnapshotInstalled', snapshot },
   ] as const) {
     evolve(durable, event);
-    persist(log, event, durable);
+    persist(store, event, durable);
   }
   // A log whose write has failed never closes.
-  await Promise.race([firstValueFrom(failure$), log.close()]);
+  await Promise.race([firstValueFrom(failure$), store.log.close()]);
 }
 
 export function rethrow(error: unknown): never {

@@ -1,5 +1,6 @@
 import { KeychainError, leaveDamage } from '../base/errors.js';
 import { EntryId } from '../gen/keychaindb/v1/log.js';
+import { BatchWriter, cleanCloseKey, logStartKey, markersMax } from './batch-writer.js';
 import { type LogBlock, origin, sameEntry } from './block.js';
 import type { StorageEngine } from './engine/engine.js';
 import {
@@ -13,9 +14,16 @@ import {
   receiptPrefix,
 } from './engine/keys.js';
 import { getChecked, nameOf, unseal } from './engine/record.js';
-import { cleanCloseKey, EventLog, logStartKey, markersMax } from './event-log.js';
+import { EventLog } from './event-log.js';
 import { decodeHighWater, type SyncedThrough } from './high-water.js';
+import { Records } from './records.js';
 import { endsOfStored } from './stored-block.js';
+
+/** An open store. Both parts write through one `BatchWriter`, and end together. */
+export interface Store {
+  readonly log: EventLog;
+  readonly records: Records;
+}
 
 /** Synced data is missing or changed: no node may serve from this store, and no coordinator may vote with it. */
 export interface Damage {
@@ -31,7 +39,7 @@ export interface Damage {
 export async function openLog(options: {
   readonly engine: StorageEngine;
   readonly fatal: (error: unknown) => void;
-}): Promise<{ readonly log: EventLog; readonly damage: Damage | undefined }> {
+}): Promise<Store & { readonly damage: Damage | undefined }> {
   const { engine, fatal } = options;
   const found = { start: origin, last: origin, marker: 0, receipt: 0 };
   let damage: Damage | undefined;
@@ -59,7 +67,8 @@ export async function openLog(options: {
   } catch (error) {
     damage = damageOf(error);
   }
-  return { log: new EventLog(engine, found, fatal), damage };
+  const writer = new BatchWriter(engine, found, fatal);
+  return { log: new EventLog(engine, writer, found), records: new Records(engine, writer), damage };
 }
 
 /** Says how the store ends before its synced end, if it does. Cuts since the high-water was written made the log shorter on purpose. */

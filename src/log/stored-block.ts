@@ -69,7 +69,7 @@ type Source = Pick<StorageEngine, 'get'> & Partial<Pick<StorageEngine, 'pages'>>
 
 type Pieces = Pick<SplitBlock, 'rest' | 'gaps'>;
 /** Sealed version records, by `toMapKey` of their keys. */
-type Records = ReadonlyMap<string, Uint8Array | undefined>;
+type SealedValues = ReadonlyMap<string, Uint8Array | undefined>;
 
 /** Reads the values of a stored block, and checks its entries. Throws CORRUPT. */
 export async function decodeStoredBlock(source: Source, stored: Uint8Array): Promise<LogBlock> {
@@ -113,7 +113,7 @@ function piecesOf(stored: Uint8Array): Pieces {
 }
 
 /** The checksums of the entries cover the values. Those of the records are needed only to name a damaged one. */
-function joined({ rest, gaps }: Pieces, records: Records): LogBlock {
+function joined({ rest, gaps }: Pieces, records: SealedValues): LogBlock {
   if (gaps.length === 0) return decodeBlock(rest);
   const sealedOf = (record: Uint8Array): Uint8Array => {
     const sealed = records.get(toMapKey(record));
@@ -134,7 +134,7 @@ function joined({ rest, gaps }: Pieces, records: Records): LogBlock {
   }
 }
 
-async function recordsOf(source: Source, gaps: readonly BlockGap[]): Promise<Records> {
+async function recordsOf(source: Source, gaps: readonly BlockGap[]): Promise<SealedValues> {
   const records = new Map<string, Uint8Array | undefined>();
   const [first, last] = [gaps[0], gaps.at(-1)];
   // An iterator costs several times as much as a get.

@@ -4,7 +4,8 @@ import { EntryId, RaftGroup, RaftSnapshot } from '../gen/keychaindb/v1/log.js';
 import { type Put, put } from '../log/engine/engine.js';
 import { metaKey } from '../log/engine/keys.js';
 import { missingRecord, putSealed } from '../log/engine/record.js';
-import { type EventLog, origin } from '../log/event-log.js';
+import { origin } from '../log/event-log.js';
+import type { Store } from '../log/open-log.js';
 import {
   type DurableState,
   emptyDurable,
@@ -23,16 +24,16 @@ const sponsorKey = metaKey('raft-sponsor');
 type Get = (key: Uint8Array) => Promise<Uint8Array | undefined>;
 
 /** Hands an event to the disk. All events of one turn of the event loop become one atomic write. */
-export function persist(log: EventLog, event: RaftEvent, state: DurableState): void {
+export function persist({ log, records }: Store, event: RaftEvent, state: DurableState): void {
   switch (event.type) {
     case 'GroupFounded':
-      log.record([put(groupKey, RaftGroup.encode(event.group).finish())], { sync: true });
+      records.write([put(groupKey, RaftGroup.encode(event.group).finish())], { sync: true });
       return;
     case 'SponsorNamed':
-      log.record([putSponsor(event.sponsor)], { sync: true });
+      records.write([putSponsor(event.sponsor)], { sync: true });
       return;
     case 'TermVoted':
-      log.record(recordVote(event.term, event.vote), { sync: true });
+      records.write(recordVote(event.term, event.vote), { sync: true });
       return;
     case 'EntriesAppended':
       log.append(event.blocks);
@@ -41,11 +42,11 @@ export function persist(log: EventLog, event: RaftEvent, state: DurableState): v
       log.cut(event.after === 0 ? origin : state.log.at(event.after));
       return;
     case 'SnapshotTaken':
-      log.record([recordSnapshot(event.snapshot)], { sync: true });
+      records.write([recordSnapshot(event.snapshot)], { sync: true });
       log.drop(state.log.base);
       return;
     case 'SnapshotInstalled':
-      log.record([recordSnapshot(event.snapshot)], { sync: true });
+      records.write([recordSnapshot(event.snapshot)], { sync: true });
       if (state.log.base.index === snapshotId(event.snapshot).index) log.reset(state.log.base);
       return;
   }
@@ -97,9 +98,9 @@ export async function readSnapshot(get: Get): Promise<RaftSnapshot | undefined> 
 }
 
 /** Rebuilds the durable state that the member had from its disk. Throws KeychainError CORRUPT. */
-export async function readDurable(log: EventLog): Promise<DurableState> {
+export async function readDurable({ log, records }: Store): Promise<DurableState> {
   const state = emptyDurable();
-  const get: Get = (key) => log.get(key);
+  const get: Get = (key) => records.get(key);
   evolve(state, { type: 'TermVoted', ...(await readVote(get)) });
   const sponsor = await get(sponsorKey);
   if (sponsor !== undefined) {

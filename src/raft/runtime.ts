@@ -13,6 +13,7 @@ import { decodeBlock } from '../log/block.js';
 import type { EventLog, LogBlock } from '../log/event-log.js';
 import { Loop } from '../log/loop/loop.js';
 import type { Subscribers } from '../log/loop/subscribers.js';
+import type { Records } from '../log/records.js';
 import type { Acceptor, Dialer } from '../rpc/streams/channel.js';
 import { Keepalive } from '../rpc/streams/keepalive.js';
 import { pings } from '../rpc/streams/pings.js';
@@ -66,6 +67,7 @@ export interface RaftOptions {
   readonly random: Random;
   readonly timing: Timing;
   readonly log: EventLog;
+  readonly records: Records;
   readonly dialer: Dialer<RaftMessage, RaftMessage>;
   /** Tells whether the process of a lost leader is gone. Absent: an election waits for its timeout. */
   readonly prober?: Prober;
@@ -94,13 +96,13 @@ interface Waiting {
 
 /** Starts a member on its log. */
 export async function startRaft(options: RaftOptions): Promise<RaftHandle> {
-  const { id, timing, clock, random, log, founders, machine, admission } = options;
-  const durable = await readDurable(log);
+  const { id, timing, clock, random, founders, machine, admission } = options;
+  const durable = await readDurable(options);
   const unsure = admission !== undefined && isBlank(durable);
   if (!unsure && !isFounded(durable) && founders.size > 0) {
     const founded: RaftEvent = { type: 'GroupFounded', group: groupOf(founders) };
     evolve(durable, founded);
-    persist(log, founded, durable);
+    persist(options, founded, durable);
   }
   if (durable.snapshot !== undefined) machine.restore(durable.snapshot.state);
   const limits = {
@@ -303,7 +305,7 @@ export class RaftHandle implements RaftMember {
       },
       log: {
         store: (event) => {
-          persist(log, event, this.state.durable);
+          persist(this.#options, event, this.state.durable);
           // The core itself keeps effects back until the disk has their events: see `reportStored`.
           return false;
         },

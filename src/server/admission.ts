@@ -169,6 +169,6 @@ export function askStatus(network: Network, cluster = ''): AskStatus {
 
 /** Is it the store of a coordinator that has never taken part? */
 export async function isBlankStore(engine: StorageEngine): Promise<boolean> {
-  const { log, damage } = await openLog({ engine, fatal: () => undefined });
-  return damage === undefined && isBlank(await readDurable(log));
+  const { damage, ...store } = await openLog({ engine, fatal: () => undefined });
+  return damage === undefined && isBlank(await readDurable(store));
 }

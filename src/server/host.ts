@@ -7,7 +7,7 @@ import type { CoordinatorHandle } from '../coordinator/runtime.js';
 import type { ProcessHealth } from '../gen/keychaindb/v1/coordinator.js';
 import type { DataFolder, Disposal, FolderKind, Identity } from '../log/directory/data-folder.js';
 import type { QuarantinedCopy } from '../log/directory/set-aside.js';
-import type { EventLog } from '../log/event-log.js';
+import type { Store } from '../log/open-log.js';
 import type { Endpoint, Listener } from '../net/http/endpoint.js';
 import type { HealthCheck } from '../net/http/health.js';
 import type { NodePlace } from '../proxy/routing/state.js';
@@ -68,7 +68,7 @@ export interface Host {
 export interface RoleObserver {
   coordinatorStarted(raft: RaftHandle, coordinator: CoordinatorHandle): void;
   /** Called before each incarnation, with the log that it starts on. Returns what is to be called with the incarnation. */
-  nodeStarts(log: EventLog): Promise<(node: NodeHandle) => void>;
+  nodeStarts(store: Store): Promise<(node: NodeHandle) => void>;
 }
 
 /** The data directories of the machine. */

@@ -36,19 +36,19 @@ async function storeWith(letters: string, { replacesCutEntries = false } = {}) {
   const options = { valueBytesMin: 100, batchBytesMin: 0, fileBytes: 10_000 };
   const engine = await BlobEngine.open(disk, options);
   engine.allowBlobs();
-  const { log } = await openLog({ engine, fatal: (error) => t.fail(String(error)) });
-  const versions = new VersionStore(log, { cacheBytes: 0 });
+  const { log, records } = await openLog({ engine, fatal: (error) => t.fail(String(error)) });
+  const versions = new VersionStore({ log, records }, { cacheBytes: 0 });
   const ledger = emptyLedger();
   if (replacesCutEntries) {
-    log.append([blockOf(letters, (name) => textOf(name).toUpperCase())], [], versionRecordsOf);
+    log.append([blockOf(letters, (name) => textOf(name).toUpperCase())], versionRecordsOf);
     await log.settled();
     log.cut(origin);
   }
   const block = blockOf(letters, textOf);
   stageBlock(ledger, block);
-  log.append([block], [], () => versionRecordsOf(block, ledger.staged[0]?.entries));
+  log.append([block], () => versionRecordsOf(block, ledger.staged[0]?.entries));
   if (!replacesCutEntries) await log.settled();
-  commitThrough(ledger, block.end, new CommitChanges(log, versions));
+  commitThrough(ledger, block.end, new CommitChanges(records, versions));
   const gets = t.capture(disk, 'get', disk.get);
   const reads = t.capture(disk.blobFiles, 'read', disk.blobFiles.read);
   /** Checks the values, and counts the calls to the keyspace and to the files. */
@@ -60,7 +60,7 @@ async function storeWith(letters: string, { replacesCutEntries = false } = {}) {
     deepEqual(texts, [...names].map(textOf));
     return { gets: gets().length, reads: reads().length };
   };
-  return { disk, log, versions, costOf };
+  return { disk, log, records, versions, costOf };
 }
 
 const oneRead = { gets: 0, reads: 1 };
@@ -83,24 +83,24 @@ t.test('neighbours share a read in any order, and distant values do not', async 
 });
 
 t.test('the first read of a moved value learns its new address', async (t) => {
-  const { disk, log, versions, costOf } = await storeWith('abca');
+  const { disk, records, versions, costOf } = await storeWith('abca');
   for await (const _ of versions.sweep(4));
-  await log.collect({ isAll: true, goesOn: () => true });
+  await records.collect({ isAll: true, goesOn: () => true });
   t.same(await disk.blobFiles.list(), [2]);
   t.same(await costOf('b'), { gets: 1, reads: 1 });
   t.same(await costOf('b'), oneRead);
-  t.equal(log.damage, undefined);
+  t.equal(records.damage, undefined);
 });
 
 t.test('a wrong address gives no wrong value, and is no damage', async (t) => {
-  const { log, versions, costOf } = await storeWith('abc');
+  const { records, versions, costOf } = await storeWith('abc');
   const { index } = versions;
   const ofB = index.rows.address(index.newest('b'));
   for (const address of [ofB, ofB + 5_000]) {
     index.rows.setAddress(index.newest('a'), address);
     t.same(await costOf('a'), { gets: 1, reads: 2 });
   }
-  t.equal(log.damage, undefined);
+  t.equal(records.damage, undefined);
 });
 
 t.test('a commit before the sync shows no value of the entries that were cut', async (t) => {
@@ -111,12 +111,12 @@ t.test('a commit before the sync shows no value of the entries that were cut', a
 });
 
 t.test('a get reports a changed value and a missing file', async (t) => {
-  const { disk, log, costOf } = await storeWith('abc');
+  const { disk, records, costOf } = await storeWith('abc');
   disk.flipByte(recordOfA, 50);
   await t.rejects(costOf('a'), refusal('CORRUPT'));
   await disk.blobFiles.remove(1);
   await t.rejects(costOf('b'), refusal('CORRUPT'));
-  t.match(log.damage, /values-000001 is missing/);
+  t.match(records.damage, /values-000001 is missing/);
 });
 
 t.test('a comparison finds a lost reference, which a get does not need', async (t) => {

@@ -23,8 +23,8 @@ async function openChanges() {
     batches.push(ops.filter(({ key: of }) => !/^(b|mreceipt)/.test(toMapKey(of))));
     return write(ops, options);
   };
-  const { log } = await openLog({ engine, fatal: (error) => t.fail(String(error)) });
-  const changes = new CommitChanges(log, new VersionStore(log, { cacheBytes: 0 }));
+  const { log, records } = await openLog({ engine, fatal: (error) => t.fail(String(error)) });
+  const changes = new CommitChanges(records, new VersionStore({ log, records }, { cacheBytes: 0 }));
   batches.length = 0;
   let revision = 0;
   const commit = (text: string, now = 0): void => {
@@ -50,7 +50,7 @@ async function openChanges() {
   };
   const stored = async () => {
     await log.settled();
-    const mark = await log.get(watermarkKey);
+    const mark = await records.get(watermarkKey);
     return mark === undefined ? 0 : EntryId.decode(mark).index;
   };
   return { log, changes, batches, commit, stored };

@@ -24,7 +24,7 @@ t.test(
       ['Corruption: block checksum mismatch', false],
     ] as const) {
       const engine = new MemoryEngine();
-      const { log } = await openLog({ engine, fatal: (error) => t.fail(String(error)) });
+      const { log, records } = await openLog({ engine, fatal: (error) => t.fail(String(error)) });
       let reads = 0;
       engine.pages = () => {
         reads += 1;
@@ -34,11 +34,12 @@ t.test(
       const told: string[] = [];
       const state = startState(identityOf('b'), 1, timing, 0);
       state.ledger.bytes = 1 << 30;
-      const versions = new VersionStore(log, { cacheBytes: 0 });
+      const versions = new VersionStore({ log, records }, { cacheBytes: 0 });
       const failed = (error: unknown): void => void told.push(String(error));
       const parts = {
         state,
         log,
+        records,
         versions,
         summaries,
         clock,
@@ -72,7 +73,7 @@ for (const [name, fill, bytesPerSecond, diskRoomBytes, restsMs] of [
 ] as const) {
   t.test(name, async (t) => {
     const failed = (error: unknown) => t.error(error);
-    const { log } = await openLog({ engine: new MemoryEngine(), fatal: failed });
+    const { log, records } = await openLog({ engine: new MemoryEngine(), fatal: failed });
     const state = startState(identityOf('b'), 1, timing, 0);
     const { ledger } = state;
     state.space.diskRoomBytes = diskRoomBytes;
@@ -81,7 +82,7 @@ for (const [name, fill, bytesPerSecond, diskRoomBytes, restsMs] of [
       clock.stall(milliseconds);
       return systemClock.after(0, then);
     });
-    const versions = new VersionStore(log, { cacheBytes: 0 });
+    const versions = new VersionStore({ log, records }, { cacheBytes: 0 });
     const rests: number[] = [];
     t.capture(log, 'read', () => []);
     t.capture(versions, 'sweep', async function* () {
@@ -96,6 +97,7 @@ for (const [name, fill, bytesPerSecond, diskRoomBytes, restsMs] of [
     const parts = {
       state,
       log,
+      records,
       versions,
       summaries,
       clock,
@@ -122,18 +124,19 @@ for (const [name, fill, bytesPerSecond, diskRoomBytes, restsMs] of [
 
 t.test('the rewrite of a large store waits until clients write little', async (t) => {
   const failed = (error: unknown) => t.error(error);
-  const { log } = await openLog({ engine: new MemoryEngine(), fatal: failed });
+  const { log, records } = await openLog({ engine: new MemoryEngine(), fatal: failed });
   const state = startState(identityOf('b'), 1, timing, 0);
-  const versions = new VersionStore(log, { cacheBytes: 0 });
+  const versions = new VersionStore({ log, records }, { cacheBytes: 0 });
   versions.index.bytes = 20e9;
   versions.index.live.bytes = 20e9;
   t.capture(versions, 'deleteOldCopies', async () => 15e9);
-  const rewrites = t.capture(log, 'reclaim');
+  const rewrites = t.capture(records, 'reclaim');
   let now = 0;
   const clock = Object.create(systemClock, { monotonic: { value: () => now } });
   const parts = {
     state,
     log,
+    records,
     versions,
     summaries,
     stored: () => log.settled(),
@@ -163,16 +166,17 @@ t.test(
   async (t) => {
     const failed = (error: unknown) => t.error(error);
     const engine = Object.assign(new MemoryEngine(), { blobBytes: 14e9 });
-    const { log } = await openLog({ engine, fatal: failed });
+    const { log, records } = await openLog({ engine, fatal: failed });
     log.reset({ generation: 1, index: 1 });
     const state = startState(identityOf('b'), 1, timing, 0);
-    const versions = new VersionStore(log, { cacheBytes: 0 });
+    const versions = new VersionStore({ log, records }, { cacheBytes: 0 });
     versions.index.bytes = 10e9;
     versions.index.live.bytes = 10e9;
-    const collections = t.capture(log, 'collect');
+    const collections = t.capture(records, 'collect');
     const parts = {
       state,
       log,
+      records,
       versions,
       summaries,
       stored: () => log.settled(),
@@ -210,7 +214,7 @@ for (const [name, diskRoomBytes, writes, gapsMs] of [
       fileBytes: 1,
     });
     engine.allowBlobs();
-    const { log } = await openLog({ engine, fatal: failed });
+    const { log, records } = await openLog({ engine, fatal: failed });
     const keys = [1, 2, 3].map((entry) => versionKey(entry, Buffer.from('k'), false));
     for (const key of keys) await engine.write([put(key, Buffer.alloc(100))], { sync: true });
     await engine.write(keys.map(del), { sync: true });
@@ -227,10 +231,11 @@ for (const [name, diskRoomBytes, writes, gapsMs] of [
     });
     const state = startState(identityOf('b'), 1, timing, 0);
     state.space.diskRoomBytes = diskRoomBytes;
-    const versions = new VersionStore(log, { cacheBytes: 0 });
+    const versions = new VersionStore({ log, records }, { cacheBytes: 0 });
     const parts = {
       state,
       log,
+      records,
       versions,
       summaries,
       clock,

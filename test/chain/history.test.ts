@@ -33,9 +33,9 @@ import { refusal } from '../support/refusal.js';
 
 async function openStore(cacheBytes: number) {
   const engine = new MemoryEngine();
-  const { log } = await openLog({ engine, fatal: (error) => t.fail(String(error)) });
-  const versions = new VersionStore(log, { cacheBytes, leafKeys: 3 });
-  const changes = new CommitChanges(log, versions);
+  const { log, records } = await openLog({ engine, fatal: (error) => t.fail(String(error)) });
+  const versions = new VersionStore({ log, records }, { cacheBytes, leafKeys: 3 });
+  const changes = new CommitChanges(records, versions);
   const ledger = emptyLedger();
   /** By log index. Each entry changes a key, so its revision is one more. */
   const states = [new Map<string, string>()];
@@ -52,7 +52,7 @@ async function openStore(cacheBytes: number) {
       checksum: payloadChecksum(payload),
     };
     const block = encodeBlock({ chainId: 1, previous: ledger.last, entries: [entry] });
-    log.append([block], [], versionRecordsOf);
+    log.append([block], versionRecordsOf);
     stageBlock(ledger, block);
     blocks.push(block);
     states.push(state);
@@ -82,9 +82,21 @@ async function openStore(cacheBytes: number) {
     changes.committed(ledger, 0);
     return changes.stored();
   };
-  const records = (): number =>
+  const versionCount = (): number =>
     engine.durableKeys.filter(([first]) => first === versionPrefix[0]).length;
-  return { engine, log, versions, ledger, states, blocks, stage, stageRange, commit, records };
+  return {
+    engine,
+    log,
+    records,
+    versions,
+    ledger,
+    states,
+    blocks,
+    stage,
+    stageRange,
+    commit,
+    versionCount,
+  };
 }
 
 type Store = Awaited<ReturnType<typeof openStore>>;
@@ -157,7 +169,7 @@ for (const cacheBytes of [0, 1_500, 12_000, 1 << 20]) {
       );
       for await (const _ of store.versions.sweep(store.ledger.last.index));
       await store.log.close();
-      t.equal(store.records(), store.states.at(-1)?.size, 'only the live versions are left');
+      t.equal(store.versionCount(), store.states.at(-1)?.size, 'only the live versions are left');
     },
   );
 }
@@ -242,20 +254,20 @@ t.test('a saved index outlasts the sweeps before its entry', async (t) => {
 });
 
 t.test('a sweep deletes binary keys, and takes no memory that other writes share', async (t) => {
-  const { log, versions, stage, commit, records } = await openStore(0);
+  const { log, records, versions, stage, commit, versionCount } = await openStore(0);
   const names = ['\0', 'a\x80\xff', 'k'.repeat(4_096)];
   for (const text of ['value', undefined]) for (const name of names) stage(name, text);
   await commit();
-  t.equal(records(), 6);
+  t.equal(versionCount(), 6);
   log.drop({ generation: 1, index: 6 });
-  const record = log.record.bind(log);
+  const record = records.write.bind(records);
   const keys: Uint8Array[] = [];
-  log.record = (ops) => {
+  records.write = (ops) => {
     keys.push(...ops.map(({ key }) => key));
     record(ops, { sync: true });
   };
   for await (const _ of versions.sweep(6));
-  t.equal(records(), 0);
+  t.equal(versionCount(), 0);
   t.same(
     [...new Set(keys.map(({ buffer }) => buffer))].map(({ byteLength }) => byteLength),
     [Buffer.concat(keys).length],
@@ -275,18 +287,18 @@ t.test('a save replaces the chunks of an interrupted one', async (t) => {
 });
 
 t.test('a saved index is deleted, and counts no more, when the log begins after it', async (t) => {
-  const { log, versions, records } = await savedStore();
+  const { log, records, versions, versionCount } = await savedStore();
   await versions.open(7);
   log.drop({ generation: 1, index: 7 });
   t.equal(versions.unsaved, 7);
   for await (const _ of versions.sweep(7));
-  log.record([], { sync: true });
+  records.write([], { sync: true });
   await log.settled();
-  t.equal(records(), 2, 'the deletion of the range is swept, too');
+  t.equal(versionCount(), 2, 'the deletion of the range is swept, too');
   await versions.open(7);
   t.equal(versions.index.rows.size, 2);
   t.ok((await versions.deleteOldCopies(async () => true)) > 0);
-  for await (const [key] of log.scan(indexPrefix)) t.fail(`chunk ${toMapKey(key)} is left`);
+  for await (const [key] of records.scan(indexPrefix)) t.fail(`chunk ${toMapKey(key)} is left`);
 });
 
 t.test('an interrupted save leaves the older copy', async (t) => {
@@ -343,7 +355,7 @@ t.test('R6: a cut deletes the versions of its blocks, written or not', async (t)
   store.stage('b', 'x'.repeat(100));
   store.log.cut(origin);
   await store.log.settled();
-  t.equal(store.records(), 0);
+  t.equal(store.versionCount(), 0);
 });
 
 t.test('a start keeps a damaged version as one that can not be read', async (t) => {

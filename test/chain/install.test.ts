@@ -17,9 +17,9 @@ const fatal = (error: unknown): void => {
 
 /** A store that has committed one key. */
 async function committed(t: Test) {
-  const { log } = await openLog({ engine: new MemoryEngine(), fatal });
-  const versions = new VersionStore(log, { cacheBytes: 0 });
-  const changes = new CommitChanges(log, versions);
+  const { log, records } = await openLog({ engine: new MemoryEngine(), fatal });
+  const versions = new VersionStore({ log, records }, { cacheBytes: 0 });
+  const changes = new CommitChanges(records, versions);
   const key = Buffer.from('key');
   const version = {
     revision: 1,
@@ -42,6 +42,7 @@ async function committed(t: Test) {
   const inputs = new Subject<void>();
   const installer = new Installer({
     log,
+    records,
     forget: () => changes.forgetAll(),
     give: () => inputs.next(),
     now: () => 0,
@@ -59,26 +60,27 @@ async function committed(t: Test) {
     revision: 0,
     epochRanges: [],
   };
-  return { log, versions, changes, installer, base, inputs };
+  return { log, records, versions, changes, installer, base, inputs };
 }
 
 t.test('R17: what was committed before a snapshot comes is not stored over it', async (t) => {
-  const { log, versions, changes, installer, base } = await committed(t);
+  const { records, versions, changes, installer, base } = await committed(t);
   installer.begin(1, base);
   await changes.stored();
   await installer.close();
-  t.equal(await log.get(watermarkKey), undefined);
+  t.equal(await records.get(watermarkKey), undefined);
   t.equal(versions.index.live.keys, 0);
 });
 
 t.test('R17: the old versions are gone before the first chunk is stored', async (t) => {
-  const { log, changes, installer, base, inputs } = await committed(t);
+  const { records, changes, installer, base, inputs } = await committed(t);
   const countVersions = async () => {
     let count = 0;
-    for await (const page of log.sealedPages(rangeOfPrefix(versionPrefix))) count += page.length;
+    for await (const page of records.sealedPages(rangeOfPrefix(versionPrefix)))
+      count += page.length;
     return count;
   };
-  log.record([put(Buffer.concat([versionPrefix, Buffer.from('key')]), Buffer.from('old'))], {
+  records.write([put(Buffer.concat([versionPrefix, Buffer.from('key')]), Buffer.from('old'))], {
     sync: false,
   });
   await changes.stored();

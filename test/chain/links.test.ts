@@ -10,6 +10,8 @@ import type { FollowDown, FollowUp } from '../../src/gen/keychaindb/v1/chain.js'
 import { readError } from '../../src/log/engine/rocks-status.js';
 import { BlocksDropped, type EventLog, origin } from '../../src/log/event-log.js';
 import { tell } from '../../src/log/loop/subscribers.js';
+import type { Store } from '../../src/log/open-log.js';
+import type { Records } from '../../src/log/records.js';
 import { FakeChannel, FakeDialer } from '../support/fake-channel.js';
 import { ManualClock } from '../support/manual-clock.js';
 import { PureCluster } from '../support/pure-cluster.js';
@@ -19,7 +21,7 @@ const emptyDown: FollowDown = {
   ...{ header: undefined, dial: 0, common: undefined, syncedThrough: undefined },
   ...{ watermark: undefined, items: [], snapshot: undefined },
 };
-const versions = new VersionStore({} as EventLog, { cacheBytes: 0 });
+const versions = new VersionStore({} as Store, { cacheBytes: 0 });
 const pace = { share: 1, chunkBytes: 1 };
 const hello: FollowUp = { header: undefined, dial: 0, message: undefined };
 
@@ -30,7 +32,7 @@ function linked() {
   const { state } = cluster.node('b');
   const number = state.up?.dial ?? 0;
   const dialer = new FakeDialer<FollowUp, FollowDown>();
-  const parts = { state, log: {} as EventLog, clock: new ManualClock(), versions, pace, give() {} };
+  const parts = { state, ...({} as Store), clock: new ManualClock(), versions, pace, give() {} };
   const links = new Links(parts, dialer, new Hops(() => undefined));
   const dial = () => {
     tell(links.effects, { type: 'dialPredecessor', address: 'a', dial: number, hello });
@@ -90,7 +92,11 @@ function feeder(error: Error, members = 'a b') {
   const cursor = () => ({ index: -1, next: () => Promise.reject(error), close() {} });
   const clock = new ManualClock();
   const parts = {
-    ...{ state: cluster.node('a').state, log: { cursor, last: origin } as unknown as EventLog },
+    ...{
+      state: cluster.node('a').state,
+      log: { cursor, last: origin } as unknown as EventLog,
+      records: {} as Records,
+    },
     ...{ clock, versions, pace, notice: (text: string) => void notices.push(text) },
     give: ({ type }: ChainInput) => void given.push(type),
   };

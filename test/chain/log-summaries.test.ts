@@ -37,18 +37,18 @@ interface Plan {
 /** Commits a random history of three epochs, and compacts it three times. */
 async function compact(seed: number, summaryBytes: number, { beforeStart, fill }: Plan = {}) {
   const random = new SeededRandom(seed);
-  const { log } = await openLog({ engine: new MemoryEngine(), fatal: failed });
+  const { log, records } = await openLog({ engine: new MemoryEngine(), fatal: failed });
   const limits = { bounds: { ...bounds } };
   const state = { ...startState(identityOf('a'), 1, timing, 0), ...limits };
   const { ledger } = state;
-  const versions = new VersionStore(log, { cacheBytes: 0 });
+  const versions = new VersionStore({ log, records }, { cacheBytes: 0 });
   const summaries = new LogSummaries(bounds, summaryBytes);
-  const changes = new CommitChanges(log, versions, summaries);
+  const changes = new CommitChanges(records, versions, summaries);
   const commit = (plain: LogBlock) => {
     const generation = Math.ceil(plain.end.index / 200);
     const entries = plain.entries.map((it) => ({ ...it, generation, clockOffsetMs: it.index }));
     const block = encodeBlock({ ...plain, previous: ledger.last, entries });
-    log.append([block], [], versionRecordsOf);
+    log.append([block], versionRecordsOf);
     stageBlock(ledger, block);
     commitThrough(ledger, block.previous, changes);
     changes.committed(ledger, 0);
@@ -71,7 +71,17 @@ async function compact(seed: number, summaryBytes: number, { beforeStart, fill }
     if (input.type === 'BaseWritten') state.kept = { ...state.kept, base: input.base };
   };
   const stored = () => changes.stored();
-  const parts = { state, log, versions, summaries, clock: systemClock, stored, give, failed };
+  const parts = {
+    state,
+    log,
+    records,
+    versions,
+    summaries,
+    clock: systemClock,
+    stored,
+    give,
+    failed,
+  };
   const compaction = new Compaction(parts, compactionDefault);
   blocks.slice(30).forEach(commit);
   const bases = [];
@@ -83,7 +93,7 @@ async function compact(seed: number, summaryBytes: number, { beforeStart, fill }
       compaction.look();
       while (compaction.isRunning) await new Promise(setImmediate);
     }
-    bases.push({ mark: state.kept.base, whole: await readWholeBase(log) });
+    bases.push({ mark: state.kept.base, whole: await readWholeBase(records) });
   }
   return { bases, blocksRead, summaries, changes };
 }

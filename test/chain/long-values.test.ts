@@ -47,10 +47,10 @@ async function stored(batchBytesMin: number) {
   const engine = await BlobEngine.open(disk, { ...blobOptionsDefault, batchBytesMin });
   engine.allowBlobs();
   const appends = t.capture(disk.blobFiles, 'append', disk.blobFiles.append);
-  const { log } = await openLog({ engine, fatal: (error) => t.fail(String(error)) });
-  log.append([block], [], versionRecordsOf);
+  const { log, records } = await openLog({ engine, fatal: (error) => t.fail(String(error)) });
+  log.append([block], versionRecordsOf);
   await log.settled();
-  return { log, appended: appends().flatMap(({ args }) => args[2]) };
+  return { log, records, appended: appends().flatMap(({ args }) => args[2]) };
 }
 
 t.test('a blob file takes the long values from the memory of their block', async (t) => {
@@ -64,10 +64,10 @@ for (const [place, batchBytesMin] of [
   ['the keyspace', Infinity],
 ] as const) {
   t.test(`${place} has the usual records, and gives the block back`, async (t) => {
-    const { log, appended } = await stored(batchBytesMin);
+    const { log, records, appended } = await stored(batchBytesMin);
     t.equal(appended.length > 0, batchBytesMin === 0);
     for (const [at, put] of puts.entries()) {
-      const record = await log.get(versionKey(at + 1, put.key, false));
+      const record = await records.get(versionKey(at + 1, put.key, false));
       t.ok(encodeVersion(put.key, at + 2, put).equals(record ?? noBytes));
     }
     const [read] = await log.readFromDisk(origin, puts.length);
@@ -76,13 +76,13 @@ for (const [place, batchBytesMin] of [
 }
 
 t.test('a commit puts the whole record of a long value into the cache', async (t) => {
-  const { log } = await stored(0);
-  const versions = new VersionStore(log, { cacheBytes: 16 << 20 });
+  const { log, records } = await stored(0);
+  const versions = new VersionStore({ log, records }, { cacheBytes: 16 << 20 });
   const ledger = emptyLedger();
   const granted = { ttlSeconds: 5, keys: new Set<string>() };
   ledger.leases.granted.set(String(2n ** 62n), granted);
   stageBlock(ledger, block);
-  commitThrough(ledger, block.end, new CommitChanges(log, versions));
+  commitThrough(ledger, block.end, new CommitChanges(records, versions));
   for (const [at, put] of puts.entries()) {
     const row = versions.index.newest(put.key.toString());
     t.ok(encodeVersion(put.key, at + 2, put).equals(versions.cachedRecord(row) ?? noBytes));

@@ -43,8 +43,9 @@ async function open(engine: MemoryEngine): Promise<Opened> {
     random,
     openEngine: () => Promise.resolve(engine),
   });
-  const log = await openStore({ folder, fatal, notice: (text) => notices.push(text) });
-  if ('fault' in log) return { notices, ...log };
+  const store = await openStore({ folder, fatal, notice: (text) => notices.push(text) });
+  if ('fault' in store) return { notices, ...store };
+  const { log } = store;
   const { last } = log;
   await log.release();
   return { notices, last: last.index };
@@ -57,8 +58,9 @@ async function stored(members: string, generations = [1, 1]): Promise<MemoryEngi
   const openEngine = (): Promise<MemoryEngine> => Promise.resolve(engine);
   const folder = await DataFolder.open({ dir: 'a', kind: 'node', id: 'a', random, openEngine });
   const options = { folder, fatal, notice: () => undefined };
-  const log = await openStore(options);
-  if ('fault' in log) throw new Error(log.why);
+  const store = await openStore(options);
+  if ('fault' in store) throw new Error(store.why);
+  const { log, records } = store;
   let previous = emptyLedger().last;
   for (const [at, generation] of generations.entries()) {
     const payload = ChainRecord.encode({ record: { $case: 'nothing', value: {} } }).finish();
@@ -68,19 +70,20 @@ async function stored(members: string, generations = [1, 1]): Promise<MemoryEngi
       ...{ trace: noBytes, payload, checksum, isGroup: false },
     };
     const block = encodeBlock({ chainId: 1, previous, entries: [entry] });
-    log.append([block], recordSeen(view(1, members)));
+    log.append([block]);
+    records.write(recordSeen(view(1, members)), { sync: true });
     previous = block.end;
     await log.settled();
   }
   const value = EntryId.encode(previous).finish();
-  log.record([{ type: 'put', key: metaKey('watermark'), value }], { sync: true });
+  records.write([{ type: 'put', key: metaKey('watermark'), value }], { sync: true });
   await log.release();
   return engine;
 }
 
 t.test('a start remembers the time of its newest entry, which no client wrote', async (t) => {
-  const { log } = await openLog({ engine: await stored('a b'), fatal });
-  const { ledger } = await remember(log);
+  const { log, records } = await openLog({ engine: await stored('a b'), fatal });
+  const { ledger } = await remember({ log, records });
   t.equal(ledger?.lastAt, 1);
 });
 
@@ -185,21 +188,21 @@ const whole: Ranges = [
 ];
 
 /** The ranges that a start finds in a store with these records. Its log begins after `start`. */
-async function rangesFound(records: Record<string, Ranges>, start = 0): Promise<Ranges> {
-  const { log } = await openLog({ engine: await stored('a b', generations), fatal });
-  for (const [name, ranges] of Object.entries(records)) {
+async function rangesFound(found: Record<string, Ranges>, start = 0): Promise<Ranges> {
+  const { log, records } = await openLog({ engine: await stored('a b', generations), fatal });
+  for (const [name, ranges] of Object.entries(found)) {
     const epochRanges = ranges.map(([generation, first, last]) => ({ generation, first, last }));
     const value = EpochRanges.encode({ epochRanges }).finish();
-    log.record([{ type: 'put', key: metaKey(name), value }], { sync: true });
+    records.write([{ type: 'put', key: metaKey(name), value }], { sync: true });
   }
   if (start > 0) {
     const at = { generation: generations[start - 1] ?? 0, index: start };
     const base = { ...SnapshotBase.decode(noBytes), at };
-    log.record(recordBase({ base, records: [] }, undefined, 1), { sync: true });
+    records.write(recordBase({ base, records: [] }, undefined, 1), { sync: true });
     log.drop(at);
   }
   await log.settled();
-  const { ledger } = await remember(log);
+  const { ledger } = await remember({ log, records });
   return (ledger?.epochRanges ?? []).map(({ generation, first, last }) => [
     generation,
     first,

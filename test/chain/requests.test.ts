@@ -29,13 +29,13 @@ async function requestsOfB(
   cacheBytes = 0,
 ) {
   const engine = new MemoryEngine();
-  const { log } = await openLog({ engine, fatal: (error) => t.fail(String(error)) });
+  const { log, records } = await openLog({ engine, fatal: (error) => t.fail(String(error)) });
   if (get !== undefined) engine.get = get;
   const state = startState(identityOf('b'), 1, timing, 0);
   const given: ChainInput[] = [];
   const notices: string[] = [];
   // Only the disk has the values of these keys.
-  const objects = new VersionStore(log, { cacheBytes });
+  const objects = new VersionStore({ log, records }, { cacheBytes });
   const written = {
     value: Buffer.from('1'),
     revision: 1,
@@ -62,7 +62,16 @@ async function requestsOfB(
   };
   const tickets = new Tickets(() => state.ledger, systemClock, 1);
   const notice = (text: string): void => void notices.push(text);
-  const parts = { state, clock: systemClock, log, versions: objects, tickets, notice, give };
+  const parts = {
+    state,
+    clock: systemClock,
+    log,
+    records,
+    versions: objects,
+    tickets,
+    notice,
+    give,
+  };
   const pending = new PendingRequests(parts, () => undefined);
   const reads: Reads = new Reads(parts, pending);
   const writes = new Writes(parts, pending, systemRandom);
@@ -79,7 +88,7 @@ async function requestsOfB(
     return answers;
   };
   const ask = (...operations: readonly Operation[]) => askAt(0, ...operations);
-  return { state, given, reads, writes, objects, pending, log, ask, askAt, notices };
+  return { state, given, reads, writes, objects, pending, log, records, ask, askAt, notices };
 }
 
 const put: Operation = {

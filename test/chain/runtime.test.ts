@@ -56,7 +56,7 @@ function hangingDisk() {
 /** Node b of {a b}, on a disk that writes when the test says so. */
 async function startB({ engine, hang, free } = hangingDisk()) {
   const fatal = (error: unknown): void => void t.fail(String(error));
-  const { log } = await openLog({ engine, fatal });
+  const { log, records } = await openLog({ engine, fatal });
   const clock = new MovingClock();
   const meter = new NodeMeter();
   const spans: Span[] = [];
@@ -68,6 +68,7 @@ async function startB({ engine, hang, free } = hangingDisk()) {
     random: systemRandom,
     timing: { ...timing, electionMs: 300 },
     log,
+    records,
     join: false,
     peers,
     probes: new FakeDialer(),
@@ -86,6 +87,7 @@ async function startB({ engine, hang, free } = hangingDisk()) {
   return {
     node,
     log,
+    records,
     clock,
     meter,
     spans,
@@ -212,16 +214,16 @@ t.test('a client of a node that sends nothing more gets its answers, too', async
 });
 
 t.test('a node stores many commits without waiting for a tick', async (t) => {
-  const { node, log, clock, say } = await startB();
+  const { node, log, records, clock, say } = await startB();
   say({ header: undefined, message: { $case: 'view', value: view(1, 'b') } });
   await clock.pass(Math.ceil(2 * promise));
-  const before = await log.get(watermarkKey);
+  const before = await records.get(watermarkKey);
   const value = { key: Buffer.from('k'), value: Buffer.from('v'), request: undefined };
   const put = () => node.execute({ ...get, operation: { $case: 'put', value } });
   await Promise.all(Array.from({ length: unstoredEntriesMax }, put));
   await settled();
   await log.settled();
-  t.notSame(await log.get(watermarkKey), before);
+  t.notSame(await records.get(watermarkKey), before);
   await node.close();
 });
 

@@ -21,6 +21,7 @@ import { blockKey, leaseKey, markerPrefix, versionKey } from '../../src/log/engi
 import { seal, unseal } from '../../src/log/engine/record.js';
 import type { EventLog } from '../../src/log/event-log.js';
 import { openLog } from '../../src/log/open-log.js';
+import type { Records } from '../../src/log/records.js';
 import { rangeOfName } from '../../src/model/operations/key-range.js';
 import { operationLimitsDefault } from '../../src/model/operations/limits.js';
 import type { Asked } from '../../src/model/operations/operation.js';
@@ -49,11 +50,12 @@ class Alone {
   readonly clock = new WholeClock();
   node!: NodeHandle;
   log!: EventLog;
+  records!: Records;
 
   async start(t: Test): Promise<this> {
     const { engine, clock } = this;
     const fatal = (error: unknown): void => void t.fail(String(error));
-    this.log = (await openLog({ engine, fatal })).log;
+    ({ log: this.log, records: this.records } = await openLog({ engine, fatal }));
     this.node = await startNode({
       ...{ identity: identityOf('a'), chainId: 1, clock, random: systemRandom, join: false, fatal },
       ...{
@@ -64,6 +66,7 @@ class Alone {
       },
       timing: { ...timing, electionMs: 300 },
       log: this.log,
+      records: this.records,
       coordinators: { addresses: [], dialer: new FakeDialer() },
       limits: operationLimitsDefault,
       compare: { ...comparePaceDefault, intervalMs },

@@ -28,8 +28,8 @@ const epochRanges = [{ generation: 1, first: 1, last: 9 }];
 
 async function emptyStore() {
   const engine = new MemoryEngine();
-  const { log } = await openLog({ engine, fatal: (error) => t.error(error) });
-  return { engine, log, versions: new VersionStore(log, { cacheBytes: 0 }) };
+  const { log, records } = await openLog({ engine, fatal: (error) => t.error(error) });
+  return { engine, log, records, versions: new VersionStore({ log, records }, { cacheBytes: 0 }) };
 }
 
 type Store = Awaited<ReturnType<typeof emptyStore>>;
@@ -51,7 +51,7 @@ async function sender(index = at.index) {
     written('z', 9),
     ...recordBase({ base, records: [] }, undefined, 100),
   ];
-  store.log.record(records, { sync: true });
+  store.records.write(records, { sync: true });
   await store.log.settled();
   await store.versions.open(9);
   return store;
@@ -91,7 +91,7 @@ async function installed(
   now = () => 0,
 ) {
   const store = partial ?? (await emptyStore());
-  const kept = await readProgress(store.log);
+  const kept = await readProgress(store.records);
   const isWhole = chunks.at(-1)?.last === true;
   let inputs = chunks.length + Number(isWhole);
   await new Promise<void>((resolve, reject) => {
@@ -117,8 +117,8 @@ async function valuesOf({ versions }: Store) {
   return values;
 }
 
-async function lose({ log }: Store) {
-  log.record([del(written('b', 5).key)], { sync: true });
+async function lose({ log, records }: Store) {
+  records.write([del(written('b', 5).key)], { sync: true });
   await log.settled();
 }
 
@@ -196,7 +196,7 @@ t.test('keys are counted in slices, and each key is looked up once', async (t) =
 
 t.test('the sender holds the records of one scan at a time', async (t) => {
   const store = await sender();
-  const scans = t.capture(store.log, 'sealedPages', store.log.sealedPages);
+  const scans = t.capture(store.records, 'sealedPages', store.records.sealedPages);
   let scansAtFirstChunk: number | undefined;
   await snapshotOf(store, 3, () => {
     scansAtFirstChunk ??= scans().filter(({ args }) => args[0].limit !== undefined).length;
@@ -211,8 +211,8 @@ async function brokenOff(index: number, records: number) {
   return installed(base, chunks.slice(0, end + 1));
 }
 
-async function restFor({ log }: Store, index: number) {
-  return snapshotOf(await sender(index), 3, undefined, await readProgress(log));
+async function restFor({ records }: Store, index: number) {
+  return snapshotOf(await sender(index), 3, undefined, await readProgress(records));
 }
 
 t.test('a transfer resumes at a later state, and sends no kept value again', async (t) => {
@@ -231,7 +231,7 @@ t.test('a transfer resumes at a later state, and sends no kept value again', asy
     t.same(await valuesOf(await installed(base, chunks, store)), values);
     await store.versions.open(index);
     t.same(await valuesOf(store), values, 'also after a restart');
-    t.equal(await readProgress(store.log), undefined);
+    t.equal(await readProgress(store.records), undefined);
   }
 });
 
@@ -243,7 +243,7 @@ t.test('a kept record that is lost or differs ends the transfer', async (t) => {
   const { key } = written('b', 5);
   for (const fault of [del(key), put(key, written('b', 2).value)]) {
     const store = await brokenOff(8, 3);
-    store.log.record([fault], { sync: true });
+    store.records.write([fault], { sync: true });
     const { base, chunks } = await restFor(store, 8);
     await t.rejects(installed(base, chunks, store), /record a\/5\/b is missing or differs/);
   }
@@ -255,7 +255,7 @@ t.test('a large transfer stores its progress at intervals, and resumes from ther
   const now = () => (store.versions.index.live.keys < 3 ? 0 : bulkProgressMs);
   await installed({ ...base, chunks: bulkChunksMin }, chunks.slice(0, -1), store, now);
   t.equal(store.versions.index.live.keys, 5);
-  t.same(Buffer.from((await readProgress(store.log))?.through ?? []), written('d', 4).key);
+  t.same(Buffer.from((await readProgress(store.records))?.through ?? []), written('d', 4).key);
   const rest = await restFor(store, 9);
   await installed(rest.base, rest.chunks, store);
   await store.versions.open(9);
@@ -263,11 +263,11 @@ t.test('a large transfer stores its progress at intervals, and resumes from ther
 });
 
 t.test('a sweep deletes no record that a read is loading', async (t) => {
-  const { log, versions } = await sender();
-  const { getVersions } = log;
-  log.getVersions = (...args) => turns().then(() => getVersions.apply(log, args));
+  const { records, versions } = await sender();
+  const { getVersions } = records;
+  records.getVersions = (...args) => turns().then(() => getVersions.apply(records, args));
   const loading = versions.object('b', versions.index.find('b', 2));
   for await (const _ of versions.sweep(8));
   t.equal(Buffer.from((await loading).value).toString(), 'b2');
-  t.equal(await log.get(written('b', 2).key), undefined);
+  t.equal(await records.get(written('b', 2).key), undefined);
 });

@@ -31,6 +31,7 @@ import {
 import { seal } from '../../src/log/engine/record.js';
 import type { EventLog, LogBlock } from '../../src/log/event-log.js';
 import { openLog } from '../../src/log/open-log.js';
+import type { Records } from '../../src/log/records.js';
 import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 import { SeededRandom } from '../../tools/lab/base/seeded-random.js';
 import { ManualClock } from '../support/manual-clock.js';
@@ -45,29 +46,25 @@ const fatal = (error: unknown): void => {
 class Store {
   readonly engine = new MemoryEngine();
   readonly ledger = emptyLedger();
-  #log: EventLog | undefined;
+  log!: EventLog;
+  records!: Records;
   #changes: CommitChanges | undefined;
-  versions = new VersionStore({} as EventLog, { cacheBytes: 0 });
+  versions = new VersionStore(this, { cacheBytes: 0 });
   readonly committed = {
     watermark: () => this.ledger.watermark,
     state: () => new StoredState(this.versions, this.ledger.committedRevision),
   };
 
   async open(): Promise<this> {
-    this.#log = (await openLog({ engine: this.engine, fatal })).log;
-    this.versions = new VersionStore(this.#log, { cacheBytes: 1 << 20 });
-    this.#changes = new CommitChanges(this.#log, this.versions);
+    ({ log: this.log, records: this.records } = await openLog({ engine: this.engine, fatal }));
+    this.versions = new VersionStore(this, { cacheBytes: 1 << 20 });
+    this.#changes = new CommitChanges(this.records, this.versions);
     return this;
-  }
-
-  get log(): EventLog {
-    if (this.#log === undefined) throw new Error('not open');
-    return this.#log;
   }
 
   /** Puts blocks into the log and on the disk, as every serving member does before any of them is committed. */
   async append(blocks: readonly LogBlock[]): Promise<void> {
-    this.log.append(blocks, [], versionRecordsOf);
+    this.log.append(blocks, versionRecordsOf);
     for (const block of blocks) stageBlock(this.ledger, block);
     await this.log.settled();
   }
@@ -93,7 +90,7 @@ class Store {
 
   read(from = objectPrefix, records = 1_000, to = stateEnd): Promise<StateChunk> {
     const limits = { records, bytes: 1 << 20 };
-    return readChunk(this.log, { from, to }, limits, this.committed);
+    return readChunk(this.records, { from, to }, limits, this.committed);
   }
 }
 
@@ -143,7 +140,7 @@ t.test('R18: a node hashes its own part at the entry that its neighbour names', 
   const inputs = new Subject<ChainInput>();
   const committed = { ...store.committed, stored: () => store.log.settled() };
   const { effects } = new StateScan(
-    store.log,
+    store,
     new ManualClock(),
     comparePaceDefault,
     committed,
@@ -170,7 +167,7 @@ t.test('a started node has the leases and users that the log gives', async (t) =
     // Entries that are not committed are staged again.
     for (const { end } of blocks.slice(0, 10 + seed)) store.commit(end);
     await store.log.settled();
-    const { leases, users, committedUsers } = await rememberLedger(store.log);
+    const { leases, users, committedUsers } = await rememberLedger(store);
     t.same(leases, store.ledger.leases, `seed ${seed}`);
     const of = { users, committedUsers };
     t.same(of, { users: store.ledger.users, committedUsers: store.ledger.committedUsers });
@@ -193,7 +190,7 @@ t.test('a base holds the leases, and a replay begins with them', async (t) => {
   const { watermark: at, leases, committedUsers, epochRanges } = store.ledger;
   const tally = new BaseTally();
   const records: SnapshotRecord[] = [];
-  for await (const [key, value] of store.log.scan(usersKey, sessionPrefix)) {
+  for await (const [key, value] of store.records.scan(usersKey, sessionPrefix)) {
     records.push({ key, value });
     t.ok(tally.take({ key, value }));
   }

@@ -7,7 +7,8 @@ function setUp() {
   const entry = { generation: 1, index: 1 };
   const probes: number[] = [];
   const space = () => ({ freeBytes: 3, totalBytes: 10 });
-  const log = { last: entry, synced: entry, space, record: () => probes.push(time.now) };
+  const log = { last: entry, synced: entry };
+  const records = { space, write: () => probes.push(time.now) };
   const usage = {
     cpuMs: () => time.cpuMs,
     uptimeMs: () => time.now,
@@ -16,7 +17,7 @@ function setUp() {
     limitBytes: 2 ** 30,
   };
   const clock = { monotonic: () => time.now };
-  const vitals = new Vitals({ clock, timing: timingDefault, log, usage }, []);
+  const vitals = new Vitals({ clock, timing: timingDefault, log, records, usage }, []);
   const tick = (ms: number, cpuMs = 0): void => {
     time.now += ms;
     time.cpuMs += cpuMs;

@@ -2,18 +2,18 @@ import { ChainRecord } from '../../src/gen/keychaindb/v1/log.js';
 import { encodeBlock, payloadChecksum } from '../../src/log/block.js';
 import { RocksEngine } from '../../src/log/engine/rocks-engine.js';
 import type { EventLog } from '../../src/log/event-log.js';
-import { openLog } from '../../src/log/open-log.js';
+import { openLog, type Store } from '../../src/log/open-log.js';
 import type { LogRecord } from '../../src/model/operations/records.js';
 
 /** Opens the log of a stopped folder for writing. */
-export async function openForWriting(dir: string): Promise<EventLog> {
-  const { log } = await openLog({
+export async function openForWriting(dir: string): Promise<Store> {
+  const { log, records } = await openLog({
     engine: await RocksEngine.open(dir),
     fatal: (error) => {
       throw error;
     },
   });
-  return log;
+  return { log, records };
 }
 
 /** Appends a block of one put that is not committed. */
@@ -44,7 +44,7 @@ export function appendRecord(
 }
 
 export async function appendEntry(dir: string, key: Uint8Array, value: Uint8Array): Promise<void> {
-  const log = await openForWriting(dir);
+  const { log } = await openForWriting(dir);
   appendPut(log, key, value);
   await log.close();
 }

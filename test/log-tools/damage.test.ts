@@ -170,8 +170,8 @@ t.test('a lost block, a lost end and a lost batch are named', async (t) => {
   );
   t.match(behind.stdout, /entry 500 of epoch 1 was committed here; the log ends before it/);
   const batch = copy();
-  const log = await openForWriting(batch);
-  log.record([{ type: 'put', key: metaKey('note'), value: Buffer.from('a') }], { sync: true });
+  const { log, records } = await openForWriting(batch);
+  records.write([{ type: 'put', key: metaKey('note'), value: Buffer.from('a') }], { sync: true });
   await log.settled();
   await log.close();
   await change(batch, async (engine) => {

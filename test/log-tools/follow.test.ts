@@ -57,7 +57,7 @@ function copyTo(name: string): string {
 
 t.test('what is appended is shown once, in order', async (t) => {
   const dir = copyTo('appended');
-  const log = await openForWriting(dir);
+  const { log } = await openForWriting(dir);
   const follower = new Follower(dir);
   t.same(await follower.next(50), range(1, 1, 50));
   for (let i = 0; i < 30; i += 1) {
@@ -79,7 +79,7 @@ t.test('what is appended is shown once, in order', async (t) => {
 
 t.test('entries that were cut are followed by what took their place', async (t) => {
   const dir = copyTo('cut');
-  const log = await openForWriting(dir);
+  const { log } = await openForWriting(dir);
   const follower = new Follower(dir);
   await follower.next(50);
   for (let i = 0; i < 4; i += 1) appendPut(log, Buffer.from('a'), Buffer.from('b'));
@@ -99,7 +99,7 @@ t.test('a process that stops and starts again is followed on', async (t) => {
   const follower = new Follower(dir);
   t.same(await follower.next(50), range(1, 1, 50));
   for (let start = 0; start < 3; start += 1) {
-    const log = await openForWriting(dir);
+    const { log } = await openForWriting(dir);
     appendPut(log, Buffer.from('a'), Buffer.from('b'));
     await log.close();
     t.same(await follower.next(1), [`1/${51 + start}`]);
@@ -177,7 +177,7 @@ t.test('a fragment ends anywhere in a block of the write-ahead log', async (t) =
 t.test('a table that its writer removes is read on', async (t) => {
   const dir = copyTo('merged');
   // An open and a close write the log to a table.
-  for (let i = 0; i < 2; i += 1) await (await openForWriting(dir)).close();
+  for (let i = 0; i < 2; i += 1) await (await openForWriting(dir)).log.close();
   const store = join(dir, 'store');
   const folder = await LogFolder.open(dir);
   const tables = readdirSync(store).filter((name) => name.endsWith('.sst'));
@@ -191,7 +191,7 @@ t.test('a table that its writer removes is read on', async (t) => {
 
 t.test('a folder is read whole while it is written and RocksDB replaces its files', async (t) => {
   const dir = copyTo('busy');
-  const log = await openForWriting(dir);
+  const { log } = await openForWriting(dir);
   let looks = 0;
   let count = 0;
   const writer = (async () => {

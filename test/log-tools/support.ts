@@ -133,8 +133,8 @@ export async function dropBeginning(dir: string, shorter: string): Promise<void>
     const fatal = (error: unknown): never => {
       throw error;
     };
-    const { log } = await openLog({ engine, fatal });
-    log.record(recordBase({ base, records }, undefined, 1 << 20), { sync: true });
+    const { log, records: keyspace } = await openLog({ engine, fatal });
+    keyspace.write(recordBase({ base, records }, undefined, 1 << 20), { sync: true });
     log.drop(at);
     await log.settled();
   });

@@ -94,7 +94,7 @@ t.test('dump shows what is asked for alone', async (t) => {
 t.test('an entry with several writes is shown with all of them', async (t) => {
   const dir = join(root, 'several');
   cpSync(sample, dir, { recursive: true });
-  const log = await openForWriting(dir);
+  const { log } = await openForWriting(dir);
   const put = (key: string, value: string) => ({
     key: Buffer.from(key),
     value: Buffer.from(value),
@@ -139,7 +139,7 @@ t.test('an entry with several writes is shown with all of them', async (t) => {
 t.test('leases are shown, and verify compares them with the log', async (t) => {
   const dir = join(root, 'leases');
   cpSync(sample, dir, { recursive: true });
-  const log = await openForWriting(dir);
+  const { log } = await openForWriting(dir);
   const id = '9223372036854775807';
   const key = Buffer.from('owned');
   const lease = { id, ttlSeconds: 10, fingerprint: 1 };
@@ -161,8 +161,8 @@ t.test('leases are shown, and verify compares them with the log', async (t) => {
   t.match(table, /^503 .* lease-ended +owned +delete$/m);
   t.equal((await verified(dir)).code, 0);
   // The store says that the put is committed, and has neither the object nor the lease.
-  const store = await openForWriting(dir);
-  store.record([recordWatermark(last, 1)], { sync: true });
+  const { log: store, records } = await openForWriting(dir);
+  records.write([recordWatermark(last, 1)], { sync: true });
   await store.close();
   const { code, stdout } = await verified(dir, { skipDamaged: true });
   t.equal(code, 6);

@@ -26,13 +26,13 @@ for (const { name, prepare } of engines) {
   t.test(`${name}: a run of loaded versions gets a table of its own`, async (t) => {
     const dir = t.testdir();
     await prepare(dir);
-    const { log } = await opened(dir);
+    const { log, records } = await opened(dir);
     const versions = [1, 2, 3, 4].map(versionOf);
-    log.record([progress], { sync: true });
+    records.write([progress], { sync: true });
     for (const [at, version] of versions.entries()) {
       await log.settled();
-      log.load([version]);
-      if (at % 2 === 1) log.record([progress], { sync: false });
+      records.load([version]);
+      if (at % 2 === 1) records.write([progress], { sync: false });
     }
     await log.close();
     const { tables } = readManifest(filesIn(dir, /^MANIFEST/));
@@ -47,7 +47,7 @@ for (const { name, prepare } of engines) {
     const again = await opened(dir);
     t.equal(again.damage, undefined);
     for (const { key, value } of versions) {
-      t.same(await again.log.get(key), value);
+      t.same(await again.records.get(key), value);
       t.notOk(
         writeAhead.includes(Buffer.from(value)),
         'no receipt would show its loss from that file',

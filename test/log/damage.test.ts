@@ -3,21 +3,24 @@ import { cp, readdir, readFile, rm, stat, truncate, writeFile } from 'node:fs/pr
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t, { type Test } from 'tap';
+import { markersMax } from '../../src/log/batch-writer.js';
 import type { StorageEngine } from '../../src/log/engine/engine.js';
 import { blockKey, markerKey, metaKey, receiptKey } from '../../src/log/engine/keys.js';
 import { RocksEngine } from '../../src/log/engine/rocks-engine.js';
-import { type EventLog, type LogBlock, markersMax, origin } from '../../src/log/event-log.js';
+import { type LogBlock, origin } from '../../src/log/event-log.js';
 import { decodeHighWater } from '../../src/log/high-water.js';
+import type { Store } from '../../src/log/open-log.js';
 import { behindOf, type Damage, openLog } from '../../src/log/open-log.js';
+import type { Records } from '../../src/log/records.js';
 import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 import { refusal } from '../support/refusal.js';
 import { engines } from './engine/native-engines.js';
 import { all, block, blocks, ends, key, nameOf } from './support.js';
 
-async function open(engine: StorageEngine): Promise<EventLog> {
-  const { log, damage } = await openLog({ engine, fatal: fail });
+async function open(engine: StorageEngine): Promise<Store> {
+  const { log, records, damage } = await openLog({ engine, fatal: fail });
   if (damage !== undefined) throw new Error(`no damage is expected: ${damage.message}`);
-  return log;
+  return { log, records };
 }
 
 function fail(error: unknown): never {
@@ -30,19 +33,19 @@ async function damageOf(engine: StorageEngine): Promise<Damage | undefined> {
 
 /** Ten blocks of one entry, a batch each; then two batches of records, the last one synced. */
 async function written(engine = new MemoryEngine()): Promise<MemoryEngine> {
-  const log = await open(engine);
+  const { log, records } = await open(engine);
   for (const b of blocks(origin, 10)) {
     log.append([b]);
     await log.settled();
   }
-  await vote(log, 'a');
-  await vote(log, 'b');
+  await vote(records, 'a');
+  await vote(records, 'b');
   return engine;
 }
 
-async function vote(log: EventLog, name: string, sync = true): Promise<void> {
-  log.record([{ type: 'put', key: metaKey('vote'), value: key(name) }], { sync });
-  await log.settled();
+async function vote(records: Records, name: string, sync = true): Promise<void> {
+  records.write([{ type: 'put', key: metaKey('vote'), value: key(name) }], { sync });
+  await records.settled();
 }
 
 /** The marker in the last batch of `written`. */
@@ -52,9 +55,9 @@ const lastVote = 'the last one';
 
 t.test('an undamaged log opens without damage, after a kill and after a power cut', async (t) => {
   for (const power of [true, false]) {
-    const log = await open((await written()).crash({ power }));
+    const { log, records } = await open((await written()).crash({ power }));
     t.equal(nameOf(log.last), '1/10');
-    t.same(await log.get(metaKey('vote')), key('b'));
+    t.same(await records.get(metaKey('vote')), key('b'));
   }
 });
 
@@ -97,7 +100,7 @@ t.test('a changed or lost marker is damage', async (t) => {
   first.lose(markerKey(1));
   t.match(await damageOf(first), { kind: 'gap', message: 'batch 2 is the oldest' });
   const middle = await written();
-  await vote(await open(middle), 'c');
+  await vote((await open(middle)).records, 'c');
   middle.lose(markerKey(2));
   t.match(await damageOf(middle), { kind: 'gap', message: 'b/3 follows batch 1' });
 });
@@ -113,18 +116,18 @@ t.test('the last synced record lost with its batch is damage', async (t) => {
 
 t.test('an unsynced record that a power cut takes is no damage', async (t) => {
   const engine = await written();
-  const log = await open(engine);
-  await vote(log, 'c', false);
+  const { records } = await open(engine);
+  await vote(records, 'c', false);
   const cut = engine.crash({ power: true });
-  t.same(await (await open(cut)).get(metaKey('vote')), key('b'));
-  await vote(await open(cut), 'd');
+  t.same(await (await open(cut)).records.get(metaKey('vote')), key('b'));
+  await vote((await open(cut)).records, 'd');
   t.equal(await damageOf(cut), undefined, 'its number is used again');
 });
 
 t.test('an unsynced record is claimed by the high-water after the next sync', async (t) => {
   const engine = await written();
-  const log = await open(engine);
-  await vote(log, 'c', false);
+  const { log, records } = await open(engine);
+  await vote(records, 'c', false);
   log.append([block(log.last)]);
   await log.settled();
   engine.lose(markerKey(3));
@@ -134,26 +137,26 @@ t.test('an unsynced record is claimed by the high-water after the next sync', as
 t.test('a damaged record is damage when it is read', async (t) => {
   const engine = await written();
   t.ok(engine.flipByte(metaKey('vote'), 0));
-  const { log, damage } = await openLog({ engine, fatal: fail });
+  const { records, damage } = await openLog({ engine, fatal: fail });
   t.equal(damage, undefined, 'records are checked by who reads them');
-  await t.rejects(log.get(metaKey('vote')), refusal('CORRUPT', { record: 'm/vote' }));
-  await t.rejects(all(log.scan(key('m'))), refusal('CORRUPT', { record: 'm/vote' }));
+  await t.rejects(records.get(metaKey('vote')), refusal('CORRUPT', { record: 'm/vote' }));
+  await t.rejects(all(records.scan(key('m'))), refusal('CORRUPT', { record: 'm/vote' }));
 });
 
 t.test('a record under another one’s key is damage', async (t) => {
   const engine = await written();
   const value = (await engine.get(metaKey('vote'))) ?? key('');
   await engine.write([{ type: 'put', key: metaKey('term'), value }], { sync: true });
-  await t.rejects((await open(engine)).get(metaKey('term')), refusal('CORRUPT'));
+  await t.rejects((await open(engine)).records.get(metaKey('term')), refusal('CORRUPT'));
 });
 
 t.test('a block damaged before the last clean close is found when it is read', async (t) => {
   const engine = new MemoryEngine();
   await written(engine);
-  await (await open(engine)).close();
+  await (await open(engine)).log.close();
   const again = engine.crash({ power: true });
   t.ok(again.flipByte(blockKey(5), 3));
-  const log = await open(again);
+  const { log } = await open(again);
   const seen: LogBlock[] = [];
   await t.rejects(
     async () => {
@@ -168,10 +171,10 @@ t.test('a block damaged before the last clean close is found when it is read', a
 t.test('a block lost before the last clean close is found when it is read', async (t) => {
   const engine = new MemoryEngine();
   await written(engine);
-  await (await open(engine)).close();
+  await (await open(engine)).log.close();
   const again = engine.crash({ power: true });
   again.lose(blockKey(5));
-  const log = await open(again);
+  const { log } = await open(again);
   await t.rejects(all(log.read(origin)), {
     message: 'the log has a gap: block 6 follows 5, not 4',
   });
@@ -181,7 +184,7 @@ t.test(
   'a batch that was lost before a clean close is damage, even if its block was dropped',
   async (t) => {
     const engine = new MemoryEngine();
-    const log = await open(await written(engine));
+    const { log } = await open(await written(engine));
     engine.loseNextWrite();
     log.append([block(log.last)]);
     await log.settled();
@@ -201,7 +204,7 @@ t.test(
   'a store of an older release has no receipts, so all of its blocks are checked',
   async (t) => {
     const engine = await written();
-    await (await open(engine)).close();
+    await (await open(engine)).log.close();
     engine.lose(receiptKey(13));
     t.equal(await damageOf(engine), undefined);
     engine.lose(blockKey(5));
@@ -212,7 +215,7 @@ t.test(
 t.test('a clean close that was damaged, or whose block is lost, is damage', async (t) => {
   const engine = new MemoryEngine();
   await written(engine);
-  await (await open(engine)).close();
+  await (await open(engine)).log.close();
   const changed = engine.crash({ power: true });
   const lost = engine.crash({ power: true });
   t.ok(changed.flipByte(metaKey('clean-close'), 0));
@@ -236,7 +239,7 @@ t.test('a log that was cut on purpose is not behind', async (t) => {
   for (const after of [0, 1, 4]) {
     const engine = await written();
     const old = (await engine.readHighWater()) ?? key('');
-    const log = await open(engine);
+    const { log } = await open(engine);
     log.cut(after === 0 ? origin : { generation: 1, index: after });
     await log.settled();
     t.equal(await damageOf(engine), undefined);
@@ -249,11 +252,11 @@ t.test('a log that was cut on purpose is not behind', async (t) => {
 
 t.test('a cut before the high-water excuses nothing after it', async (t) => {
   const engine = await written();
-  const log = await open(engine);
+  const { log, records } = await open(engine);
   log.cut({ generation: 1, index: 4 });
   log.append(blocks(log.last, 3, { generation: 2 }));
   await log.settled();
-  await vote(log, 'c');
+  await vote(records, 'c');
   t.equal(await damageOf(engine), undefined);
   engine.lose(blockKey(7));
   t.match(await damageOf(engine), {
@@ -276,10 +279,10 @@ t.test('a log that begins anew after a snapshot may be longer, and of an older t
 t.test('an old high-water proves nothing when cuts since then are forgotten', async (t) => {
   const engine = await written();
   const old = (await engine.readHighWater()) ?? key('');
-  const log = await open(engine);
+  const { log, records } = await open(engine);
   log.cut({ generation: 1, index: 4 });
   await log.settled();
-  for (let i = 0; i < markersMax; i += 1) await vote(log, 'c', false);
+  for (let i = 0; i < markersMax; i += 1) await vote(records, 'c', false);
   t.equal(await engine.get(markerKey(3)), undefined, 'the marker of the cut is not kept');
   engine.writeHighWater(old);
   t.equal(await damageOf(engine), undefined);
@@ -288,7 +291,7 @@ t.test('an old high-water proves nothing when cuts since then are forgotten', as
 t.test('a lost cut is damage: what was cut would come back', async (t) => {
   const engine = await written();
   const cutAway = await Promise.all([8, 9, 10].map((i) => engine.get(blockKey(i))));
-  const log = await open(engine);
+  const { log } = await open(engine);
   log.cut({ generation: 1, index: 7 });
   await log.settled();
   for (const [i, value] of cutAway.entries()) {
@@ -302,7 +305,7 @@ t.test('a lost cut is damage: what was cut would come back', async (t) => {
 t.test('a cut and what was appended in its batch, lost as one, is damage', async (t) => {
   const before = await written();
   const engine = await written();
-  const log = await open(engine);
+  const { log } = await open(engine);
   log.cut({ generation: 1, index: 7 });
   log.append([block({ generation: 1, index: 7 }, 1, 2)]);
   await log.settled();
@@ -327,20 +330,20 @@ async function writtenFolders(t: Test, prepare: (dir: string) => Promise<void>):
   const [killed, closed, copies] = [join(dir, 'killed'), join(dir, 'closed'), join(dir, 'copy')];
   await prepare(closed);
   const engine = await RocksEngine.open(closed);
-  const log = await open(engine);
+  const { log, records } = await open(engine);
   for (const b of blocks(origin, 200)) {
     log.append([b]);
     await log.settled();
-    if (b.end.index % 10 === 0) await vote(log, `after ${b.end.index}`);
+    if (b.end.index % 10 === 0) await vote(records, `after ${b.end.index}`);
   }
-  await vote(log, lastVote);
+  await vote(records, lastVote);
   // The high-water file is rewritten after the sync: a kill in between leaves it a batch behind.
   while (decodeHighWater(await engine.readHighWater())?.marker !== 21)
     await new Promise(setImmediate);
   await cp(closed, killed, { recursive: true });
   await log.close();
   // Opening the store again moves the write-ahead log to a table.
-  for (let i = 0; i < 2; i += 1) await (await open(await RocksEngine.open(closed))).close();
+  for (let i = 0; i < 2; i += 1) await (await open(await RocksEngine.open(closed))).log.close();
   let count = 0;
   return {
     killed,
@@ -435,9 +438,9 @@ for (const { name, prepare, table } of engines) {
         const value = whole.slice();
         value[5] = (value[5] ?? 0) ^ 1;
         await engine.write([{ type: 'put', key: damagedKey, value }], { sync: true });
-        const { log, damage } = await openLog({ engine, fatal: fail });
+        const { records, damage } = await openLog({ engine, fatal: fail });
         if (record === 'l/100') t.match(damage, { kind: 'checksum', message: `record ${record}:` });
-        else await t.rejects(log.get(damagedKey), refusal('CORRUPT', { record }));
+        else await t.rejects(records.get(damagedKey), refusal('CORRUPT', { record }));
       }
       await engine.close();
     });

@@ -1,31 +1,31 @@
 import t from 'tap';
 import type { EntryId } from '../../src/gen/keychaindb/v1/log.js';
 import { metaKey } from '../../src/log/engine/keys.js';
-import { BlocksDropped, type EventLog, origin } from '../../src/log/event-log.js';
-import { openLog } from '../../src/log/open-log.js';
+import { BlocksDropped, origin } from '../../src/log/event-log.js';
+import { openLog, type Store } from '../../src/log/open-log.js';
 import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 import { SeededRandom } from '../../tools/lab/base/seeded-random.js';
 import { all, block, blocks, ends, key, nameOf, text } from './support.js';
 
 const at = (index: number, generation = 1): EntryId => ({ generation, index });
 
-async function open(engine: MemoryEngine): Promise<EventLog> {
-  const { log, damage } = await openLog({
+async function open(engine: MemoryEngine): Promise<Store> {
+  const { log, records, damage } = await openLog({
     engine,
     fatal: (error) => {
       throw error;
     },
   });
   t.equal(damage, undefined);
-  return log;
+  return { log, records };
 }
 
-async function filled(count: number): Promise<{ engine: MemoryEngine; log: EventLog }> {
+async function filled(count: number): Promise<Store & { engine: MemoryEngine }> {
   const engine = new MemoryEngine();
-  const log = await open(engine);
+  const { log, records } = await open(engine);
   log.append(blocks(origin, count));
   await log.settled();
-  return { engine, log };
+  return { engine, log, records };
 }
 
 t.test('a log goes on after what was dropped, also after a restart', async (t) => {
@@ -35,7 +35,7 @@ t.test('a log goes on after what was dropped, also after a restart', async (t) =
   await log.settled();
   t.same([log.start, log.last], [at(4), at(7)]);
   t.equal(ends(await all(log.read(at(4)))), '1/5 1/6 1/7');
-  const again = await open(engine.crash({ power: true }));
+  const { log: again } = await open(engine.crash({ power: true }));
   t.same([again.start, again.last], [at(4), at(7)]);
   t.equal(ends(await all(again.read(at(4)))), '1/5 1/6 1/7');
 });
@@ -44,7 +44,7 @@ t.test('a log of which all was dropped goes on after its end', async (t) => {
   const { engine, log } = await filled(3);
   log.drop(at(3));
   await log.close();
-  const again = await open(engine.copy());
+  const { log: again } = await open(engine.copy());
   t.same([again.start, again.last], [at(3), at(3)]);
   again.append([block(at(3))]);
   await again.settled();
@@ -76,25 +76,25 @@ t.test('what is not on the disk is not dropped', async (t) => {
 
 t.test('a reset puts another state in the place of the log, in one batch', async (t) => {
   for (const to of [at(2, 7), at(40, 7)]) {
-    const { engine, log } = await filled(5);
+    const { engine, log, records } = await filled(5);
     const durable: string[] = [];
     log.durable$.subscribe(({ synced }) => durable.push(nameOf(synced)));
     log.append([block(at(5))]);
-    log.record([{ type: 'put', key: metaKey('snapshot'), value: key('there') }], { sync: true });
+    records.write([{ type: 'put', key: metaKey('snapshot'), value: key('there') }], { sync: true });
     const before = engine.copy();
     log.reset(to);
     log.append([block(to, 1, 7)]);
     await log.settled();
     t.same(durable, [nameOf(log.last)], 'what was replaced is not said to be durable');
     for (const store of [engine.copy(), engine.crash({ power: true })]) {
-      const again = await open(store);
+      const { log: again, records: kept } = await open(store);
       t.same([again.start, again.last.index], [to, to.index + 1]);
       t.equal(ends(await all(again.read(to))), `7/${to.index + 1}`);
-      t.equal(text((await again.get(metaKey('snapshot'))) ?? key('')), 'there');
+      t.equal(text((await kept.get(metaKey('snapshot'))) ?? key('')), 'there');
     }
-    const old = await open(before);
+    const { log: old, records: ofOld } = await open(before);
     t.same([old.start, old.last], [origin, at(5)], 'or nothing of it');
-    t.equal(await old.get(metaKey('snapshot')), undefined);
+    t.equal(await ofOld.get(metaKey('snapshot')), undefined);
   }
 });
 
@@ -117,7 +117,7 @@ t.test(`after a power cut anywhere the log is one that was (seed ${seed})`, asyn
   const random = new SeededRandom(seed);
   for (let run = 0; run < 200; run += 1) {
     const engine = new MemoryEngine({ survivors: (batches) => random.int(batches + 1) });
-    const log = await open(engine);
+    const { log } = await open(engine);
     let synced: EntryId = origin;
     log.durable$.subscribe((batch) => {
       synced = batch.synced;

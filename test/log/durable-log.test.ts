@@ -12,13 +12,13 @@ import {
   type LogBlock,
   origin,
 } from '../../src/log/event-log.js';
-import { openLog } from '../../src/log/open-log.js';
+import { openLog, type Store } from '../../src/log/open-log.js';
+import type { Records } from '../../src/log/records.js';
 import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 import { HeldEngine, turns } from './held-engine.js';
 import { all, block, blocks, ends, key, nameOf, text } from './support.js';
 
-interface Opened {
-  readonly log: EventLog;
+interface Opened extends Store {
   /** The values of durable$, as `blocks | synced`. */
   readonly durable: string[];
 }
@@ -29,13 +29,13 @@ async function open(
     throw error;
   },
 ): Promise<Opened> {
-  const { log, damage } = await openLog({ engine, fatal });
+  const { log, records, damage } = await openLog({ engine, fatal });
   equal(damage, undefined);
   const durable: string[] = [];
   log.durable$.subscribe((batch: DurableBatch) => {
     durable.push(`${ends(batch.blocks)} | ${nameOf(batch.synced)}`);
   });
-  return { log, durable };
+  return { log, records, durable };
 }
 
 async function openHeld(): Promise<Opened & { readonly engine: HeldEngine }> {
@@ -51,8 +51,8 @@ function vote(value: string): readonly WriteOp[] {
   return [{ type: 'put', key: metaKey('vote'), value: key(value) }];
 }
 
-async function voteOf(log: EventLog): Promise<string | undefined> {
-  const value = await log.get(metaKey('vote'));
+async function voteOf(records: Records): Promise<string | undefined> {
+  const value = await records.get(metaKey('vote'));
   return value && text(value);
 }
 
@@ -72,10 +72,11 @@ function following(log: EventLog, after: EntryId) {
 }
 
 t.test('what comes in one turn is one batch, and is durable when it is synced', async (t) => {
-  const { engine, log, durable } = await openHeld();
+  const { engine, log, records, durable } = await openHeld();
   const [a, b, c] = blocks(origin, 3, { size: 2 }) as [LogBlock, LogBlock, LogBlock];
   log.append([a]);
-  log.append([b, c], vote('x'));
+  log.append([b, c]);
+  records.write(vote('x'), { sync: true });
   await turns();
   t.equal(engine.held.length, 1);
   t.equal(engine.held[0]?.sync, true);
@@ -138,7 +139,7 @@ t.test('a cut takes the versions of its blocks from the disk', async (t) => {
   const { log } = await open(engine);
   const keyOf = (index: number) => versionKey(index, Uint8Array.of(1), false);
   const sealed = Uint8Array.of(7);
-  log.append(blocks(origin, 2), [], ({ end }) => [
+  log.append(blocks(origin, 2), ({ end }) => [
     {
       key: keyOf(end.index),
       bytes: sealed,
@@ -167,8 +168,9 @@ t.test('a cut to the end changes nothing, a cut beyond it is refused', async (t)
 });
 
 t.test('a cut of what only collects writes none of it', async (t) => {
-  const { engine, log, durable } = await openHeld();
-  log.append(blocks(origin, 4), vote('x'));
+  const { engine, log, records, durable } = await openHeld();
+  log.append(blocks(origin, 4));
+  records.write(vote('x'), { sync: true });
   log.cut(at(2));
   log.append([block(at(2), 1, 2)]);
   await engine.releaseAll();
@@ -176,7 +178,7 @@ t.test('a cut of what only collects writes none of it', async (t) => {
   t.same(durable, ['1/1 1/2 2/3 | 2/3']);
   t.equal(ends(await all(log.read(origin))), '1/1 1/2 2/3');
   t.equal(await engine.get(blockKey(4)), undefined);
-  t.equal(await voteOf(log), 'x', 'records are not cut');
+  t.equal(await voteOf(records), 'x', 'records are not cut');
 });
 
 t.test('a cut while its blocks are in flight: they never count as durable', async (t) => {
@@ -239,47 +241,47 @@ t.test('everything may be cut, and written anew', async (t) => {
 });
 
 t.test('a record without sync goes unsynced when the disk is idle', async (t) => {
-  const { engine, log, durable } = await openHeld();
-  log.record(vote('x'), { sync: false });
+  const { engine, log, records, durable } = await openHeld();
+  records.write(vote('x'), { sync: false });
   await turns();
   t.equal(engine.held[0]?.sync, false);
   await engine.release();
-  t.equal(await voteOf(log), 'x');
+  t.equal(await voteOf(records), 'x');
   t.same(durable, [], 'it makes nothing durable');
   t.equal(log.meter.batches, 0);
 });
 
 t.test('a record without sync goes with the next synced batch', async (t) => {
-  const { engine, log, durable } = await openHeld();
+  const { engine, log, records, durable } = await openHeld();
   log.append([block(origin)]);
   await turns();
-  log.record(vote('x'), { sync: false });
+  records.write(vote('x'), { sync: false });
   log.append([block(at(1))]);
   await engine.release();
   t.equal(engine.held[0]?.sync, true);
   await engine.release();
   t.same(durable, ['1/1 | 1/1', '1/2 | 1/2']);
-  t.equal(await voteOf((await open(engine.memory.crash({ power: true }))).log), 'x');
+  t.equal(await voteOf((await open(engine.memory.crash({ power: true }))).records), 'x');
 });
 
 t.test('a record with sync is one durable batch without blocks', async (t) => {
-  const { engine, log, durable } = await openHeld();
-  log.record(vote('x'), { sync: true });
-  t.equal(await voteOf(log), undefined, 'what collects is not read');
+  const { engine, records, durable } = await openHeld();
+  records.write(vote('x'), { sync: true });
+  t.equal(await voteOf(records), undefined, 'what collects is not read');
   await turns();
   t.equal(engine.held[0]?.sync, true);
   await engine.release();
   t.same(durable, [' | 0/0']);
-  log.record([{ type: 'del', key: metaKey('vote') }], { sync: true });
+  records.write([{ type: 'del', key: metaKey('vote') }], { sync: true });
   await engine.releaseAll();
-  t.equal(await voteOf(log), undefined);
+  t.equal(await voteOf(records), undefined);
 });
 
 t.test('records are scanned by prefix, without their checksums', async (t) => {
-  const { log } = await open(new MemoryEngine());
-  log.record([...vote('x'), { type: 'put', key: key('n'), value: key('') }], { sync: false });
+  const { log, records } = await open(new MemoryEngine());
+  records.write([...vote('x'), { type: 'put', key: key('n'), value: key('') }], { sync: false });
   await log.settled();
-  const found = await all(log.scan(key('mv')));
+  const found = await all(records.scan(key('mv')));
   t.same(
     found.map(([k, v]) => `${text(k)}=${text(v)}`),
     ['mvote=x'],
@@ -409,7 +411,7 @@ t.test('a follower that reads the disk while a cut comes gets nothing that was c
 t.test('a failed sync ends the process: nothing after it is durable or settled', async (t) => {
   const memory = new MemoryEngine();
   const errors: unknown[] = [];
-  const { log, durable } = await open(memory, (error) => errors.push(error));
+  const { log, records, durable } = await open(memory, (error) => errors.push(error));
   log.append([block(origin)]);
   await log.settled();
   memory.failSyncs(new Error('the disk is gone'));
@@ -417,7 +419,7 @@ t.test('a failed sync ends the process: nothing after it is durable or settled',
   const settled = log.settled().then(() => 'settled');
   await turns();
   log.append([block(at(2))]);
-  log.record(vote('x'), { sync: false });
+  records.write(vote('x'), { sync: false });
   await turns();
   t.match(errors, [{ message: 'the disk is gone' }]);
   t.same(durable, ['1/1 | 1/1']);
@@ -429,16 +431,17 @@ t.test('a failed sync ends the process: nothing after it is durable or settled',
 
 t.test('a power cut leaves what was synced, a kill what was written', async (t) => {
   for (const power of [true, false]) {
-    const { engine, log } = await openHeld();
-    log.append(blocks(origin, 3), vote('synced'));
+    const { engine, log, records } = await openHeld();
+    log.append(blocks(origin, 3));
+    records.write(vote('synced'), { sync: true });
     await engine.releaseAll();
-    log.record(vote('written'), { sync: false });
+    records.write(vote('written'), { sync: false });
     await engine.releaseAll();
     log.append([block(at(3))]);
     await turns();
     const again = await open(engine.memory.crash({ power }));
     t.equal(ends(await all(again.log.read(origin))), '1/1 1/2 1/3');
-    t.equal(await voteOf(again.log), power ? 'synced' : 'written');
+    t.equal(await voteOf(again.records), power ? 'synced' : 'written');
   }
 });
 
@@ -489,6 +492,7 @@ interface Model {
 class Checked {
   #engine = new HeldEngine();
   #log!: EventLog;
+  #records!: Records;
   #now: Model = { list: [], vote: 0 };
   /** Every state since the last crash. */
   #states: Model[] = [this.#now];
@@ -499,7 +503,7 @@ class Checked {
 
   async open(): Promise<void> {
     this.#generation += 1;
-    const { log, damage } = await openLog({
+    const { log, records, damage } = await openLog({
       engine: this.#engine,
       fatal: (error) => {
         throw error;
@@ -507,6 +511,7 @@ class Checked {
     });
     equal(damage, undefined);
     this.#log = log;
+    this.#records = records;
     this.#announced = ends(await all(log.read(origin)))
       .split(' ')
       .filter(Boolean);
@@ -541,7 +546,7 @@ class Checked {
       }
       case 'record': {
         const vote = this.#now.vote + 1;
-        this.#log.record([{ type: 'put', key: metaKey('vote'), value: Uint8Array.of(vote) }], {
+        this.#records.write([{ type: 'put', key: metaKey('vote'), value: Uint8Array.of(vote) }], {
           sync: step.sync,
         });
         this.#moved({ ...this.#now, vote });
@@ -595,7 +600,7 @@ class Checked {
       (await all(this.#log.read(origin))).map(({ bytes }) => toHex(bytes)),
       state.list.map(({ bytes }) => toHex(bytes)),
     );
-    equal((await this.#log.get(metaKey('vote')))?.[0] ?? 0, state.vote);
+    equal((await this.#records.get(metaKey('vote')))?.[0] ?? 0, state.vote);
   }
 }
 

@@ -7,7 +7,7 @@ import { VersionStore } from '../../src/chain/store/version-store.js';
 import { DataFolder, readIdentity } from '../../src/log/directory/data-folder.js';
 import { unseal } from '../../src/log/engine/record.js';
 import { RocksEngine } from '../../src/log/engine/rocks-engine.js';
-import type { EventLog } from '../../src/log/event-log.js';
+import type { Store } from '../../src/log/open-log.js';
 import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 import { replay } from '../../tools/lab/chain/replay.js';
 
@@ -15,7 +15,7 @@ const fatal = (error: unknown): never => {
   throw error;
 };
 
-async function open(engine: MemoryEngine): Promise<EventLog> {
+async function open(engine: MemoryEngine): Promise<Store> {
   const place = { dir: 'memory', kind: 'node', id: '', keepsId: true } as const;
   const folder = await DataFolder.open({
     ...place,
@@ -66,11 +66,14 @@ export async function conversionCrashes(
     const isConverted = (await readIdentity(left))?.hasVersions === true;
     if (!isConverted && kept() < oldNames.length)
       faults.push(`${crashes}: old records are gone too early`);
-    const log = await open(left);
-    const { watermark } = await rememberLedger(log);
-    const versions = new VersionStore(log, { cacheBytes: 0 });
+    const store = await open(left);
+    const { watermark } = await rememberLedger(store);
+    const versions = new VersionStore(store, { cacheBytes: 0 });
     await versions.open(watermark.index);
-    const hashes = [(await hashStored(log, versions)).hash, (await replay(log, watermark)).hash];
+    const hashes = [
+      (await hashStored(store, versions)).hash,
+      (await replay(store, watermark)).hash,
+    ];
     if (hashes.some((hash) => hash !== old.hashAt(watermark)))
       faults.push(`${crashes}: another state`);
     if (kept() > 0) faults.push(`${crashes}: old records are left`);

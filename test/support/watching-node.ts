@@ -54,13 +54,13 @@ function blockOf(ledger: Ledger, records: readonly LogRecord[]) {
 
 export async function openNode(usage?: { heldBytes(): number; limitBytes: number }) {
   const fatal = (error: unknown) => t.fail(String(error));
-  const { log } = await openLog({ engine: new MemoryEngine(), fatal });
+  const { log, records } = await openLog({ engine: new MemoryEngine(), fatal });
   const clock = new ManualClock();
   const state = startState(identityOf('a'), 1, timing, 0);
   state.active = view(1, 'a');
   state.readLeaseUntil = Number.POSITIVE_INFINITY;
-  const history = new VersionStore(log, { cacheBytes: 0 });
-  const changes = new CommitChanges(log, history);
+  const history = new VersionStore({ log, records }, { cacheBytes: 0 });
+  const changes = new CommitChanges(records, history);
   const toCore = (input: ChainInput): void =>
     input.type === 'DamageFound' ? void t.fail(input.what) : give();
   const tickets = new Tickets(() => state.ledger, clock, tokenTtlMsDefault);
@@ -70,7 +70,7 @@ export async function openNode(usage?: { heldBytes(): number; limitBytes: number
 
   const stage = (records: readonly LogRecord[]): void => {
     const block = blockOf(ledger, records);
-    log.append([block], [], versionRecordsOf);
+    log.append([block], versionRecordsOf);
     stageBlock(ledger, block);
   };
   /** One entry deletes all keys. */

@@ -9,6 +9,7 @@ import type {
   Served,
 } from '../../gen/keychaindb/v1/kv.js';
 import type { EventLog } from '../../log/event-log.js';
+import type { Records } from '../../log/records.js';
 import type { Tickets } from '../../model/auth/tickets.js';
 import { operationNamed, valueBytesOf, verbOf } from '../../model/operations/lookup.js';
 import type { Answer, ReadOperation, WriteOperation } from '../../model/operations/operation.js';
@@ -24,6 +25,7 @@ export interface RequestParts {
   readonly clock: Clock;
   readonly versions: VersionStore;
   readonly log: EventLog;
+  readonly records: Pick<Records, 'get'>;
   /** Requests and watches share one reader of tokens. */
   readonly tickets: Tickets;
   readonly notice?: ((text: string) => void) | undefined;

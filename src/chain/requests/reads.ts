@@ -245,7 +245,7 @@ export class Reads {
       auth: { users, caller: callerOf(claim), wall: tickets.wall, tokenTtlMs: tickets.ttlMs },
       historyFrom,
       leases: () => state.ledger.leases.granted,
-      revisionAt: (time: number) => revisionAtTime(log, state.ledger.watermark.index, time),
+      revisionAt: (time: number) => revisionAtTime(this.#parts, state.ledger.watermark.index, time),
       timeOf: (write: { readonly revision: number }) =>
         timeOfRevision(log, state.ledger.watermark.index, write),
       hold: () => versions.holds.add(revision, clock.monotonic()),

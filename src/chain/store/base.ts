@@ -15,7 +15,8 @@ import {
 } from '../../log/engine/engine.js';
 import { baseKey, chunkKey, metaKey } from '../../log/engine/keys.js';
 import { checksumIn } from '../../log/engine/record.js';
-import { type EventLog, origin, sameEntry } from '../../log/event-log.js';
+import { origin, sameEntry } from '../../log/event-log.js';
+import type { Records } from '../../log/records.js';
 import { emptyRevision } from '../ledger/fold.js';
 
 /*
@@ -28,9 +29,6 @@ export const chunkBytesMax = 256 << 10;
 
 /** This record exists while a store holds only a part of a snapshot, or is being emptied (R17). */
 export const incompleteKey = metaKey('incomplete');
-
-/** A store's checked records: of an EventLog, or a folder that is only read. */
-export type Records = Pick<EventLog, 'get' | 'scan'>;
 
 export interface WholeBase {
   readonly base: SnapshotBase;
@@ -156,17 +154,17 @@ function checksumOf({ records, sealed }: Pick<SnapshotChunk, 'records' | 'sealed
  * @param isStill asked before each batch; false ends the deletion
  */
 export async function deleteRecords(
-  log: EventLog,
+  records: Records,
   range: ScanRange,
   isStill: () => boolean | Promise<boolean> = () => true,
 ): Promise<number> {
   let bytes = 0;
-  for await (const page of log.sealedPages({ ...range, ignoresValues: true })) {
+  for await (const page of records.sealedPages({ ...range, ignoresValues: true })) {
     if (!(await isStill())) break;
     for (const [key, value] of page) bytes += key.length + value.length;
     const ops = page.map(([key]) => del(key));
-    log.record(ops, { sync: false });
-    await log.settled();
+    records.write(ops, { sync: false });
+    await records.settled();
   }
   return bytes;
 }

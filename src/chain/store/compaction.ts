@@ -5,6 +5,7 @@ import { Pace } from '../../base/pace.js';
 import type { EntryId, Envelope } from '../../gen/keychaindb/v1/log.js';
 import { blockPrefix, blocksBetween, rangeOfPrefix, versionPrefix } from '../../log/engine/keys.js';
 import type { EventLog, LogBlock } from '../../log/event-log.js';
+import type { Records } from '../../log/records.js';
 import { deletedRangesOf, leap } from '../../model/operations/records.js';
 import { decodeEntry, emptyRevision, revisionOf } from '../ledger/fold.js';
 import type { Ledger } from '../ledger/ledger.js';
@@ -55,6 +56,7 @@ export const compactionDefault: CompactionOptions = {
 interface CompactionParts {
   readonly state: NodeState;
   readonly log: EventLog;
+  readonly records: Records;
   readonly versions: VersionStore;
   readonly summaries: LogSummaries;
   readonly clock: Clock;
@@ -124,7 +126,7 @@ export class Compaction {
     this.#unverifiedHash = new StateHash().with(this.#ledger);
     // An earlier process has swept at least this much.
     const usedBytes = parts.versions.index.bytes + this.#ledger.stagedBytes;
-    this.#sweptBytes = Math.max(0, parts.log.blobBytes - usedBytes);
+    this.#sweptBytes = Math.max(0, parts.records.blobBytes - usedBytes);
   }
 
   /** A base is being made, or records are being deleted. */
@@ -200,8 +202,8 @@ export class Compaction {
   }
 
   #isCollectionDue(): boolean {
-    const { state, log } = this.#parts;
-    if (log.blobBytes === 0 || this.#sweptBytes === 0 || state.incomplete) return false;
+    const { state, records } = this.#parts;
+    if (records.blobBytes === 0 || this.#sweptBytes === 0 || state.incomplete) return false;
     return isTight(state) || this.#isMuch(this.#sweptBytes);
   }
 
@@ -256,7 +258,7 @@ export class Compaction {
   }
 
   async #run(isDue: boolean, isAll: boolean): Promise<void> {
-    const { state, log, versions } = this.#parts;
+    const { state, records, versions } = this.#parts;
     this.#pace.begin();
     if (this.#ledger !== state.ledger) {
       this.#ledger = state.ledger;
@@ -271,11 +273,11 @@ export class Compaction {
     const rewrites = isAll ? canRewrite(state, versions.index.bytes) : this.#isRewriteDue();
     if (this.#isOver || !rewrites) return;
     this.#deletedBytes = 0;
-    await log.reclaim(rangeOfPrefix(versionPrefix, blockPrefix));
+    await records.reclaim(rangeOfPrefix(versionPrefix, blockPrefix));
   }
 
   async #collect(isAll: boolean): Promise<void> {
-    await this.#parts.log.collect({ isAll, goesOn: (hasBlocked) => this.#goesOn(hasBlocked) });
+    await this.#parts.records.collect({ isAll, goesOn: (hasBlocked) => this.#goesOn(hasBlocked) });
     this.#sweptBytes = 0;
   }
 
@@ -305,7 +307,7 @@ export class Compaction {
   }
 
   async #moveBase(isAll: boolean): Promise<void> {
-    const { log, summaries, clock, stored, give } = this.#parts;
+    const { records, summaries, clock, stored, give } = this.#parts;
     const committed = {
       ...this.#ledger,
       historyFrom: this.#keptFrom(isAll ? activeListMs : holdMs),
@@ -313,7 +315,7 @@ export class Compaction {
     const { watermark, historyFrom } = committed;
     this.#tried = { historyFrom, bytes: committed.bytes, index: watermark.index };
     await stored();
-    const old = await readWholeBase(log);
+    const old = await readWholeBase(records);
     const next = new BaseBuilder(this.#ledger.epochRanges, () => this.#goesOn());
     if (!(await next.begin(old)) || this.#isOver) return;
     const from = next.at.index;
@@ -323,9 +325,8 @@ export class Compaction {
     if (this.#isOver || base.id.index === from) return;
     const whole = await next.finish();
     if (whole === undefined || this.#isOver) return;
-    const records = recordBase(whole, old?.base, this.#options.chunkBytes);
-    log.record(records, { sync: true });
-    await log.settled();
+    records.write(recordBase(whole, old?.base, this.#options.chunkBytes), { sync: true });
+    await records.settled();
     if (this.#isOver) return;
     summaries.dropBefore(base.id.index);
     give({ type: 'BaseWritten', base, now: clock.monotonic() });
@@ -401,13 +402,13 @@ export class Compaction {
   }
 
   async #deleteDropped(): Promise<void> {
-    const { log, versions } = this.#parts;
+    const { log, records, versions } = this.#parts;
     const { start } = log;
     this.#hasDropped = false;
     if (start.index === 0) return;
     const goesOn = (): Promise<boolean> => this.#goesOn();
     this.#deletedBytes += await versions.deleteOldCopies(goesOn);
-    this.#deletedBytes += await deleteRecords(log, blocksBetween(0, start.index), goesOn);
+    this.#deletedBytes += await deleteRecords(records, blocksBetween(0, start.index), goesOn);
     if (this.#isOver) return;
     for await (const bytes of versions.sweep(start.index)) {
       this.#deletedBytes += bytes;

@@ -1,9 +1,16 @@
 import { KeychainError } from '../../base/errors.js';
 import type { Envelope } from '../../gen/keychaindb/v1/log.js';
 import type { EventLog } from '../../log/event-log.js';
+import type { Records } from '../../log/records.js';
 import { revisionBefore, revisionOf } from '../ledger/fold.js';
 import { refuseDoubtfulTime, type StampedState, wallOf } from '../ledger/log-time.js';
 import { entryOf, readBase, revisionOfBase } from './base.js';
+
+/** A store that is only read. */
+interface SearchedStore {
+  readonly log: SearchedLog & Pick<EventLog, 'settled'>;
+  readonly records: Pick<Records, 'get'>;
+}
 
 /** The part of a log that a search needs: an EventLog, or a folder that is only read. */
 export type SearchedLog = Pick<EventLog, 'blockOf' | 'start'>;
@@ -36,19 +43,20 @@ export function firstEntryFrom(
  * @param last log index of the newest entry that counts
  */
 export async function revisionAtTime(
-  log: SearchedLog & Pick<EventLog, 'get' | 'settled'>,
+  store: SearchedStore,
   last: number,
   time: number,
 ): Promise<number> {
   // The search reads the disk, and a replica may have committed entries that it has not written yet.
+  const { log } = store;
   await log.settled();
   const { start } = log;
-  const { clockOffsetMs = 0 } = (await stampAt(log, last)) ?? {};
+  const { clockOffsetMs = 0 } = (await stampAt(store, last)) ?? {};
   const logTime = time - clockOffsetMs;
   const next = await firstEntry(log, last, ({ at }) => at > logTime);
-  const found = await stampAt(log, next === undefined ? last : next.index - 1);
+  const found = await stampAt(store, next === undefined ? last : next.index - 1);
   // A compaction has dropped blocks under the search.
-  if (log.start !== start) return revisionAtTime(log, last, time);
+  if (log.start !== start) return revisionAtTime(store, last, time);
   const nearest = found ?? (next && { ...next, revision: revisionOf(next) });
   if (nearest !== undefined) refuseDoubtfulTime({ time, clockOffsetMs }, nearest, next);
   if (found !== undefined && found.at <= logTime) return found.revision;
@@ -59,12 +67,12 @@ export async function revisionAtTime(
 
 /** Of an entry, or of the checkpoint that stands for it. */
 async function stampAt(
-  log: SearchedLog & Pick<EventLog, 'get'>,
+  { log, records }: SearchedStore,
   index: number,
 ): Promise<StampedState | undefined> {
   const entry = await entryAt(log, index);
   if (entry !== undefined) return { ...entry, revision: revisionOf(entry) };
-  const base = await readBase(log);
+  const base = await readBase(records);
   if (base === undefined || base.time === 0) return undefined;
   const { time: at, clockOffsetMs } = base;
   return { ...entryOf(base), at, clockOffsetMs, revision: revisionOfBase(base) };

@@ -21,6 +21,7 @@ import {
 } from '../../log/engine/keys.js';
 import { unseal } from '../../log/engine/record.js';
 import { type EventLog, origin } from '../../log/event-log.js';
+import type { Records } from '../../log/records.js';
 import type { ChainInput } from '../protocol/inputs.js';
 import {
   chunkBytesMax,
@@ -68,6 +69,7 @@ interface Install {
 
 interface InstallerParts {
   readonly log: EventLog;
+  readonly records: Records;
   readonly versions: VersionStore;
   /** Forgets the commits of the old content that are in memory. */
   forget(): void;
@@ -94,15 +96,15 @@ export class Installer {
 
   /** From now on nothing in this store counts. An earlier install stops. */
   begin(dial: number, base: SnapshotBase, transferred?: TransferProgress): void {
-    const { log, versions, forget } = this.#parts;
-    const kept = transferred && new KeptPart(log, transferred, () => this.#isNow(dial));
+    const { log, records, versions, forget } = this.#parts;
+    const kept = transferred && new KeptPart(records, transferred, () => this.#isNow(dial));
     const isFirst = kept === undefined && this.#present === undefined;
     const bulk = { isBulk: isFirst && base.chunks >= bulkChunksMin, progressAt: -Infinity };
     this.#present = { dial, base, tally: new BaseTally(), records: [], kept, transferred, ...bulk };
     // Set the mark and clear the log in one batch, so that a crash cannot leave one without the other.
     const mark = put(incompleteKey, EntryId.encode(entryOf(base)).finish());
     const old = [watermarkKey, epochRangesKey, baseKey, savedIndexKey];
-    log.record([mark, recordProgress(transferred), ...old.map(del)], { sync: true });
+    records.write([mark, recordProgress(transferred), ...old.map(del)], { sync: true });
     log.reset(origin);
     forget();
     versions.clear();
@@ -111,11 +113,12 @@ export class Installer {
     const goesOn = (): boolean => this.#isNow(dial);
     for (const range of [versionRange, ...otherRanges]) {
       this.#then(dial, async (install) => {
-        if ((await deleteRecords(log, range, goesOn)) === 0) return;
+        if ((await deleteRecords(records, range, goesOn)) === 0) return;
         // The engine would merge each new table with the old ones, one at a time.
         install.isBulk = false;
         // A transfer that waited for this would look stuck. If the disk fails, its next write does, too.
-        if (range === versionRange) log.collect({ isAll: false, goesOn }).catch(() => undefined);
+        if (range === versionRange)
+          records.collect({ isAll: false, goesOn }).catch(() => undefined);
       });
     }
   }
@@ -161,12 +164,12 @@ export class Installer {
   }
 
   #write(install: Install, ops: readonly Put[]): void {
-    const { log, now } = this.#parts;
+    const { records, now } = this.#parts;
     const { isBulk } = install;
-    if (isBulk) log.load(ops);
+    if (isBulk) records.load(ops);
     if (isBulk && now() < install.progressAt) return;
     install.progressAt = now() + bulkProgressMs;
-    log.record([...(isBulk ? [] : ops), recordProgress(install.transferred)], { sync: false });
+    records.write([...(isBulk ? [] : ops), recordProgress(install.transferred)], { sync: false });
   }
 
   #take({ tally, records }: Install, record: SnapshotRecord): Put {
@@ -194,28 +197,28 @@ export class Installer {
 
   /** The last step: the store is whole, and its log goes on after the snapshot. */
   complete(dial: number): void {
-    const { log, versions, give, now } = this.#parts;
-    this.#then(dial, ({ base, tally, records }) => {
+    const { log, records, versions, give, now } = this.#parts;
+    this.#then(dial, ({ base, tally, records: ofBase }) => {
       const [at, revision] = [entryOf(base), revisionOfBase(base)];
       const [keys, hash] = [versions.index.live.keys, tally.hashAt(at)];
       if (keys !== base.objects || hash !== base.stateHash) {
         const what = `the snapshot at entry ${at.index} has ${keys} keys and hash ${hash}, not ${base.objects} and ${base.stateHash}`;
         throw new KeychainError('CORRUPT', what);
       }
-      const ops = recordBase({ base, records }, undefined, chunkBytesMax);
+      const ops = recordBase({ base, records: ofBase }, undefined, chunkBytesMax);
       const marks = [
         recordWatermark(at, revision, revision),
         recordEpochRanges(base),
         recordProgress(undefined),
       ];
-      log.record([...ops, ...marks, versions.recordTally(at.index), del(incompleteKey)], {
+      records.write([...ops, ...marks, versions.recordTally(at.index), del(incompleteKey)], {
         sync: true,
       });
       log.reset(at);
     });
     this.#then(dial, async () => {
       // The ledger that a start would load.
-      const ledger = await rememberLedger(log);
+      const ledger = await rememberLedger(this.#parts);
       if (this.#isNow(dial)) give({ type: 'SnapshotInstalled', dial, ledger, now: now() });
     });
   }

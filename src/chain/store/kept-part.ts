@@ -5,8 +5,8 @@ import { type SnapshotRecord, TransferProgress } from '../../gen/keychaindb/v1/l
 import { del, put, type WriteOp } from '../../log/engine/engine.js';
 import { afterKey, metaKey, versionPrefix } from '../../log/engine/keys.js';
 import { checksumIn, nameOf, unseal } from '../../log/engine/record.js';
-import type { EventLog } from '../../log/event-log.js';
-import { deleteRecords, type Records } from './base.js';
+import type { RecordReader, Records } from '../../log/records.js';
+import { deleteRecords } from './base.js';
 
 /*
  * An interrupted state transfer leaves version records in the store (R17). The next snapshot may come from another member, and be of a
@@ -23,7 +23,7 @@ export function recordProgress(progress: TransferProgress | undefined): WriteOp 
 }
 
 /** Throws CORRUPT. */
-export async function readProgress(store: Records): Promise<TransferProgress | undefined> {
+export async function readProgress(store: RecordReader): Promise<TransferProgress | undefined> {
   const bytes = await store.get(progressKey);
   return bytes && TransferProgress.decode(bytes);
 }
@@ -41,14 +41,14 @@ export function referenceTo({ key, value }: SnapshotRecord): SnapshotRecord {
 /** Walks once over the kept records, in the order of their keys. */
 export class KeptPart {
   readonly progress: TransferProgress;
-  readonly #log: EventLog;
+  readonly #records: Records;
   readonly #goesOn: () => boolean;
   #from: Uint8Array = versionPrefix;
 
   /** @param goesOn false: a later transfer owns the store */
-  constructor(log: EventLog, progress: TransferProgress, goesOn: () => boolean) {
+  constructor(records: Records, progress: TransferProgress, goesOn: () => boolean) {
     this.progress = progress;
-    this.#log = log;
+    this.#records = records;
     this.#goesOn = goesOn;
   }
 
@@ -59,7 +59,7 @@ export class KeptPart {
     const range = { gte: this.#from, lt: afterKey(last.key) };
     const found: SnapshotRecord[] = [];
     this.#from = range.lt;
-    for await (const page of this.#log.sealedPages(range)) {
+    for await (const page of this.#records.sealedPages(range)) {
       if (!this.#goesOn()) return [];
       const deletions: WriteOp[] = [];
       for (const [key, sealed] of page) {
@@ -69,8 +69,8 @@ export class KeptPart {
           found.push({ key, value: unseal(key, sealed) });
       }
       if (deletions.length === 0) continue;
-      this.#log.record(deletions, { sync: false });
-      await this.#log.settled();
+      this.#records.write(deletions, { sync: false });
+      await this.#records.settled();
     }
     const missing = references[found.length];
     if (missing === undefined) return found;
@@ -81,10 +81,10 @@ export class KeptPart {
   /** Deletes the records after the last reference, before new ones need their space. @param usedBytes of the resolved records */
   async finish(usedBytes: number): Promise<void> {
     const lt = afterKey(this.progress.through);
-    await deleteRecords(this.#log, { gte: this.#from, lt }, this.#goesOn);
+    await deleteRecords(this.#records, { gte: this.#from, lt }, this.#goesOn);
     if (usedBytes >= usedShareMin * this.progress.bytes || !this.#goesOn()) return;
     // A transfer that waited for this would look stuck. If the disk fails, its next write does, too.
-    this.#log.reclaim({ gte: versionPrefix, lt }).catch(() => undefined);
-    this.#log.collect({ isAll: false, goesOn: this.#goesOn }).catch(() => undefined);
+    this.#records.reclaim({ gte: versionPrefix, lt }).catch(() => undefined);
+    this.#records.collect({ isAll: false, goesOn: this.#goesOn }).catch(() => undefined);
   }
 }

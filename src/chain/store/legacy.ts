@@ -13,12 +13,13 @@ import {
   versionPrefix,
 } from '../../log/engine/keys.js';
 import { type EventLog, refuseDropped } from '../../log/event-log.js';
+import type { Store } from '../../log/open-log.js';
+import type { Records } from '../../log/records.js';
 import {
   checkedRecords,
   chunkBytesMax,
   deleteRecords,
   entryOf,
-  type Records,
   readBase,
   recordBase,
   revisionOfBase,
@@ -59,46 +60,48 @@ export function oldBaseRecords(
  * @param before awaited before the first new record
  */
 export async function convert(
-  log: EventLog,
+  store: Store,
   dir: string,
   before?: () => Promise<void>,
 ): Promise<void> {
+  const { log, records } = store;
   // An earlier attempt may have left records, and the older program may have run since. Their space is needed again.
-  await deleteConverted(log);
+  await deleteConverted(records);
   if (log.last.index > 0) await before?.();
   let bytes = 0;
-  for await (const ops of convertedRecords(log)) {
-    log.record(ops, { sync: false, waits: true });
+  for await (const ops of convertedRecords(store)) {
+    records.write(ops, { sync: false, waits: true });
     bytes += bytesOf(ops);
     if (bytes < batchBytes) continue;
-    await log.settled();
+    await records.settled();
     bytes = 0;
   }
-  await log.settled();
-  const versions = new VersionStore(log, { cacheBytes: 0 });
-  await versions.open((await readWatermark(log)).index);
-  const { hash, watermark } = await hashStored(log, versions);
+  await records.settled();
+  const versions = new VersionStore(store, { cacheBytes: 0 });
+  await versions.open((await readWatermark(records)).index);
+  const { hash, watermark } = await hashStored(store, versions);
   const old = new BaseTally();
-  for await (const [key, value] of log.scan(objectPrefix, sessionPrefix)) old.take({ key, value });
+  for await (const [key, value] of records.scan(objectPrefix, sessionPrefix))
+    old.take({ key, value });
   if (old.hashAt(watermark) === hash) return;
-  await deleteConverted(log);
+  await deleteConverted(records);
   const message = `the store in ${dir} can't be converted: its objects at entry ${watermark.index} are not those of its log. The older program still opens it. If other members serve, start this one with an empty data directory`;
   throw new KeychainError('INTERNAL', message);
 }
 
-async function* convertedRecords(log: EventLog): AsyncIterable<readonly WriteOp[]> {
+async function* convertedRecords({ log, records }: Store): AsyncIterable<readonly WriteOp[]> {
   const { index } = log.start;
   // The standing base is the one before the newest, if there are two. With the log after it, it gives all history.
-  const only = index === 0 ? undefined : await readOldBase(log);
-  const base = (await readBase(log, oldStandingKey)) ?? only;
+  const only = index === 0 ? undefined : await readOldBase(records);
+  const base = (await readBase(records, oldStandingKey)) ?? only;
   if (base !== undefined) {
-    const records: SnapshotRecord[] = [];
-    for await (const record of oldBaseRecords(log, base)) {
+    const others: SnapshotRecord[] = [];
+    for await (const record of oldBaseRecords(records, base)) {
       const found = objectIn(record);
-      if (found === undefined) records.push(record);
+      if (found === undefined) others.push(record);
       else yield [putObject(...found)];
     }
-    yield recordBase({ base, records }, undefined, chunkBytesMax);
+    yield recordBase({ base, records: others }, undefined, chunkBytesMax);
   } else if (index > 0) {
     throw new KeychainError('CORRUPT', `no base stands for the log through entry ${index}`);
   }
@@ -117,18 +120,18 @@ export async function* objectsAt(
   }
 }
 
-function deleteConverted(log: EventLog): Promise<void> {
-  return freeRecords(log, [versionPrefix, baseKey]);
+function deleteConverted(records: Records): Promise<void> {
+  return freeRecords(records, [versionPrefix, baseKey]);
 }
 
 /** Deletes what is left of the old layout in a converted store. */
-export function deleteOldLayout(log: EventLog): Promise<void> {
-  return freeRecords(log, [objectPrefix, oldChunkPrefix, oldLandmarkPrefix, oldBaseKey]);
+export function deleteOldLayout(records: Records): Promise<void> {
+  return freeRecords(records, [objectPrefix, oldChunkPrefix, oldLandmarkPrefix, oldBaseKey]);
 }
 
-async function freeRecords(log: EventLog, prefixes: readonly Uint8Array[]): Promise<void> {
+async function freeRecords(records: Records, prefixes: readonly Uint8Array[]): Promise<void> {
   for (const prefix of prefixes) {
     const range = rangeOfPrefix(prefix);
-    if ((await deleteRecords(log, range)) >= batchBytes) await log.reclaim(range);
+    if ((await deleteRecords(records, range)) >= batchBytes) await records.reclaim(range);
   }
 }

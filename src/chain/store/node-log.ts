@@ -6,6 +6,8 @@ import { StoredFindings } from '../../gen/keychaindb/v1/store.js';
 import { put, type WriteOp } from '../../log/engine/engine.js';
 import type { EventLog } from '../../log/event-log.js';
 import type { EventStore } from '../../log/loop/loop.js';
+import type { Store } from '../../log/open-log.js';
+import type { Records, RecordWriter } from '../../log/records.js';
 import { beginsAt } from '../ledger/epoch-ranges.js';
 import type { Ledger, StagedDeletion, StagedVersion } from '../ledger/ledger.js';
 import type { ChainEvent } from '../protocol/events.js';
@@ -37,10 +39,12 @@ export const unstoredEntriesMax = 1_024;
 export class NodeLog implements EventStore<ChainEvent, ChainEffect> {
   readonly #state: NodeState;
   readonly #log: EventLog;
+  readonly #records: Records;
 
-  constructor(state: NodeState, log: EventLog) {
+  constructor(state: NodeState, { log, records }: Store) {
     this.#state = state;
     this.#log = log;
+    this.#records = records;
   }
 
   store(event: ChainEvent): boolean {
@@ -50,19 +54,22 @@ export class NodeLog implements EventStore<ChainEvent, ChainEffect> {
         const { block, entries, stored } = event;
         const isNewEpoch = beginsAt(ledger.epochRanges, block.previous.index + 1);
         const ops = isNewEpoch ? [recordEpochRanges(ledger)] : [];
-        if (stored) this.#log.record([...ops, ...putVersions(block)], { sync: true });
-        else this.#log.append([block], ops, () => versionRecordsOf(block, entries));
+        if (stored) this.#records.write([...ops, ...putVersions(block)], { sync: true });
+        else {
+          this.#log.append([block], () => versionRecordsOf(block, entries));
+          if (isNewEpoch) this.#records.write(ops, { sync: true });
+        }
         return false;
       }
       case 'SuffixCut':
         this.#log.cut(event.after);
-        this.#log.record([recordEpochRanges(ledger)], { sync: true });
+        this.#records.write([recordEpochRanges(ledger)], { sync: true });
         return false;
       case 'LogDropped':
         this.#log.drop(event.through.id, 0);
         return false;
       case 'ReadLeaseLimitRaised':
-        this.#log.record([putNumber(readLeaseMaxKey, event.readLeaseMs)], { sync: true });
+        this.#records.write([putNumber(readLeaseMaxKey, event.readLeaseMs)], { sync: true });
         return true;
       case 'DamageFound':
       case 'DisputesChanged':
@@ -78,7 +85,7 @@ export class NodeLog implements EventStore<ChainEvent, ChainEffect> {
   #storeFindings(): void {
     const { findings, comparison } = this.#state;
     const stored = storedOf(findings, comparison.passesUntilVote > 0);
-    this.#log.record([put(findingsKey, encoded(StoredFindings, stored))], { sync: true });
+    this.#records.write([put(findingsKey, encoded(StoredFindings, stored))], { sync: true });
   }
 
   settled(): Promise<void> {
@@ -94,15 +101,15 @@ export class NodeLog implements EventStore<ChainEvent, ChainEffect> {
 /** Stores each newer view before it has any effect (R1). */
 export class SeenViews {
   readonly #state: NodeState;
-  readonly #log: EventLog;
+  readonly #records: RecordWriter;
   readonly #stored: (view: View) => void;
   /** Of the newest view that was handed to the log. */
   #epoch: number;
 
   /** @param stored called when a view is on the disk */
-  constructor(state: NodeState, log: EventLog, stored: (view: View) => void) {
+  constructor(state: NodeState, records: RecordWriter, stored: (view: View) => void) {
     this.#state = state;
-    this.#log = log;
+    this.#records = records;
     this.#stored = stored;
     this.#epoch = state.seen?.epoch ?? 0;
   }
@@ -120,8 +127,8 @@ export class SeenViews {
     if (view.epoch <= this.#epoch) return;
     this.#epoch = view.epoch;
     const served = servesIn(view, self) ? [putNumber(servedKey, view.epoch)] : [];
-    this.#log.record([...recordSeen(view), ...served], { sync: true });
-    void this.#log.settled().then(() => this.#stored(view));
+    this.#records.write([...recordSeen(view), ...served], { sync: true });
+    void this.#records.settled().then(() => this.#stored(view));
   }
 }
 
@@ -138,7 +145,7 @@ export type CommittedPart = Pick<Ledger, 'watermark' | 'historyFrom' | 'committe
  * entries from the log (R12).
  */
 export class CommitChanges extends RecordChanges {
-  readonly #log: EventLog;
+  readonly #records: RecordWriter;
   readonly #versions: VersionStore;
   readonly #summaries: LogSummaries | undefined;
   #committed: (CommittedPart & { readonly bytes: number }) | undefined;
@@ -148,9 +155,9 @@ export class CommitChanges extends RecordChanges {
   /** The log has changes that wait for the batch of a block. */
   #awaitsBlock = false;
 
-  constructor(log: EventLog, versions: VersionStore, summaries?: LogSummaries) {
+  constructor(records: RecordWriter, versions: VersionStore, summaries?: LogSummaries) {
     super();
-    this.#log = log;
+    this.#records = records;
     this.#versions = versions;
     this.#summaries = summaries;
   }
@@ -177,7 +184,7 @@ export class CommitChanges extends RecordChanges {
 
   /** Stores the changes if they are many, or have waited long enough. They get a write of their own only if no block came since the last look. */
   look(now: number): void {
-    if (this.#awaitsBlock) void this.#log.settled();
+    if (this.#awaitsBlock) void this.#records.settled();
     this.#awaitsBlock = false;
     if (this.isFull || now - this.#since >= storeDelayMs) this.store();
   }
@@ -189,7 +196,7 @@ export class CommitChanges extends RecordChanges {
     this.#summaries?.add(this, { id: watermark, bytes, revision: committedRevision });
     const mark = recordWatermark(watermark, historyFrom, committedRevision);
     const tally = this.#versions.recordTally(watermark.index);
-    this.#log.record([...this.take(), mark, tally], { sync: false, waits: true });
+    this.#records.write([...this.take(), mark, tally], { sync: false, waits: true });
     this.#awaitsBlock = true;
     this.#storedIndex = watermark.index;
     this.#committed = undefined;
@@ -198,7 +205,7 @@ export class CommitChanges extends RecordChanges {
   /** Stores all changes; resolves when everything that is committed by now can be read in the store. */
   stored(): Promise<void> {
     this.store();
-    return this.#log.settled();
+    return this.#records.settled();
   }
 
   /** The content of the store is being replaced, or a step has failed: the changes don't count. */

@@ -28,6 +28,8 @@ import {
 } from '../../log/engine/keys.js';
 import { missingRecord } from '../../log/engine/record.js';
 import type { EventLog } from '../../log/event-log.js';
+import type { Store } from '../../log/open-log.js';
+import type { RecordReader, Records } from '../../log/records.js';
 import { fromState } from '../../model/auth/users.js';
 import { extend, holds } from '../ledger/epoch-ranges.js';
 import {
@@ -59,28 +61,29 @@ export const findingsKey = metaKey('findings');
 const spansKey = metaKey('spans');
 
 /** Loads the state for a start: the ledger as it was at the stored watermark, with the log above it staged. */
-export async function remember(log: EventLog): Promise<Remembered> {
-  const readLeaseMaxMs = await rememberNumber(log, readLeaseMaxKey);
-  const servedEpoch = await rememberNumber(log, servedKey);
-  const findings = await rememberFindings(log);
-  const ofNode = { seen: await rememberSeen(log), readLeaseMaxMs, servedEpoch, findings };
-  if ((await log.get(incompleteKey)) !== undefined) {
-    const transferred = await readProgress(log);
+export async function remember(store: Store): Promise<Remembered> {
+  const { records } = store;
+  const readLeaseMaxMs = await rememberNumber(records, readLeaseMaxKey);
+  const servedEpoch = await rememberNumber(records, servedKey);
+  const findings = await rememberFindings(records);
+  const ofNode = { seen: await rememberSeen(records), readLeaseMaxMs, servedEpoch, findings };
+  if ((await records.get(incompleteKey)) !== undefined) {
+    const transferred = await readProgress(records);
     if (transferred === undefined)
       throw new KeychainError('CORRUPT', 'it holds a part of a snapshot');
     return { ...ofNode, transferred };
   }
-  const ledger = await rememberLedger(log);
-  const kept = await rememberKept(log, ledger);
+  const ledger = await rememberLedger(store);
+  const kept = await rememberKept(store, ledger);
   // The base was made after history had begun later, and perhaps before the store had the entry that says so.
   ledger.historyFrom = Math.max(ledger.historyFrom, kept.base.revision);
   return { ...ofNode, ledger, kept };
 }
 
 /** The data does not depend on this record, so its damage is a finding, and no reason to give the store up. */
-async function rememberFindings(log: EventLog): Promise<StoredFindings> {
+async function rememberFindings(records: RecordReader): Promise<StoredFindings> {
   try {
-    return StoredFindings.decode((await log.get(findingsKey)) ?? noBytes);
+    return StoredFindings.decode((await records.get(findingsKey)) ?? noBytes);
   } catch (error) {
     leaveDamage(error);
     return { ...StoredFindings.decode(noBytes), damage: KeychainError.from(error).message };
@@ -88,17 +91,17 @@ async function rememberFindings(log: EventLog): Promise<StoredFindings> {
 }
 
 /** 0 if there is no record. */
-async function rememberNumber(log: EventLog, key: Uint8Array): Promise<number> {
-  return Number(toMapKey((await log.get(key)) ?? noBytes));
+async function rememberNumber(records: RecordReader, key: Uint8Array): Promise<number> {
+  return Number(toMapKey((await records.get(key)) ?? noBytes));
 }
 
 /** Blocks that are read to estimate the size of a log: reading the whole log would take too long. */
 const samplesMax = 32;
 
 /** The kept part of the log. Its bytes are estimated from a sample, and negative: the ledger counts from the watermark on. */
-async function rememberKept(log: EventLog, ledger: Ledger): Promise<Kept> {
+async function rememberKept({ log, records }: Store, ledger: Ledger): Promise<Kept> {
   const { start } = log;
-  const base = await readBase(log);
+  const base = await readBase(records);
   const at = base === undefined ? start : entryOf(base);
   const isLost = base === undefined && start.index > 0;
   if (isLost || at.index < start.index || at.index > ledger.watermark.index) {
@@ -127,19 +130,20 @@ async function sampleBytes(log: EventLog, after: number, through: number): Promi
 }
 
 /** Zeros if nothing is committed. */
-export async function readWatermark(log: EventLog): Promise<StoredWatermark> {
-  return StoredWatermark.decode((await log.get(watermarkKey)) ?? noBytes);
+export async function readWatermark(records: RecordReader): Promise<StoredWatermark> {
+  return StoredWatermark.decode((await records.get(watermarkKey)) ?? noBytes);
 }
 
 /** The newest view that this store has seen. */
-export async function rememberSeen(log: Pick<EventLog, 'get'>): Promise<View | undefined> {
-  const bytes = await log.get(seenKey);
+export async function rememberSeen(records: Pick<Records, 'get'>): Promise<View | undefined> {
+  const bytes = await records.get(seenKey);
   return bytes === undefined ? undefined : View.decode(bytes);
 }
 
 /** The ledger as it was at the stored watermark, with the log above it staged. */
-export async function rememberLedger(log: EventLog): Promise<Ledger> {
-  const { generation, index, compacted } = await readWatermark(log);
+export async function rememberLedger(store: Store): Promise<Ledger> {
+  const { log, records } = store;
+  const { generation, index, compacted } = await readWatermark(records);
   if (index > log.last.index) {
     // The end of the log is gone, and the high-water file is too old to tell.
     const what = `the log ends at entry ${log.last.index}; entry ${index} was committed here`;
@@ -148,8 +152,8 @@ export async function rememberLedger(log: EventLog): Promise<Ledger> {
   const ledger = emptyLedger();
   ledger.watermark = { generation, index };
   ledger.last = ledger.watermark;
-  if (index > 0) ledger.epochRanges = await rememberEpochRanges(log, ledger.watermark);
-  for await (const [key, value] of log.scan(usersKey, sessionPrefix)) {
+  if (index > 0) ledger.epochRanges = await rememberEpochRanges(store, ledger.watermark);
+  for await (const [key, value] of records.scan(usersKey, sessionPrefix)) {
     // These records are written in one batch with a watermark.
     if (index === 0) throw missingRecord(watermarkKey, 'committed state');
     rememberRecord(ledger, key, value);
@@ -157,7 +161,7 @@ export async function rememberLedger(log: EventLog): Promise<Ledger> {
   sortExpired(ledger);
   // Times never go back, and perhaps no session has the time of the newest committed entry.
   const newest = (await log.blockEndingAt(index))?.entries.at(-1);
-  const base = newest === undefined ? await readBase(log) : undefined;
+  const base = newest === undefined ? await readBase(records) : undefined;
   ledger.lastAt = Math.max(ledger.lastAt, newest?.at ?? base?.time ?? 0);
   ledger.clockOffsetMs = (newest ?? base)?.clockOffsetMs;
   ledger.revision = newest === undefined ? revisionOfBase(base) : revisionOf(newest);
@@ -172,12 +176,13 @@ export async function rememberLedger(log: EventLog): Promise<Ledger> {
  * The epoch ranges through the watermark. The record only saves a walk over the log, so it is used only if it agrees with the log
  * at both ends. It doesn't in a store that began with `spansKey`: there the list is absent, or begins at the upgrade.
  */
-async function rememberEpochRanges(log: EventLog, watermark: EntryId): Promise<EpochRange[]> {
+async function rememberEpochRanges(store: Store, watermark: EntryId): Promise<EpochRange[]> {
+  const { log, records } = store;
   const { start } = log;
-  const stored = await readEpochRanges(log, epochRangesKey, watermark);
+  const stored = await readEpochRanges(records, epochRangesKey, watermark);
   const reachesBack = start.index === 0 ? stored[0]?.first === 1 : holds(stored, start);
   if (reachesBack && holds(stored, watermark)) return stored;
-  const ranges = await rangesBeforeLog(log);
+  const ranges = await rangesBeforeLog(store);
   for await (const { previous, end } of log.read(start)) {
     if (end.index > watermark.index) break;
     extend(ranges, end.generation, previous.index + 1, end.index);
@@ -186,22 +191,22 @@ async function rememberEpochRanges(log: EventLog, watermark: EntryId): Promise<E
 }
 
 /** The ranges of the entries that the log has dropped. A follower with a log that ends before them gives up its store. */
-async function rangesBeforeLog(log: EventLog): Promise<EpochRange[]> {
+async function rangesBeforeLog({ log, records }: Store): Promise<EpochRange[]> {
   const { start } = log;
   if (start.index === 0) return [];
   for (const key of [spansKey, epochRangesKey]) {
-    const ranges = await readEpochRanges(log, key, start);
+    const ranges = await readEpochRanges(records, key, start);
     if (holds(ranges, start)) return ranges;
   }
   return [{ generation: start.generation, first: start.index, last: start.index }];
 }
 
 async function readEpochRanges(
-  log: EventLog,
+  records: RecordReader,
   key: Uint8Array,
   through: EntryId,
 ): Promise<EpochRange[]> {
-  const { epochRanges } = EpochRanges.decode((await log.get(key)) ?? noBytes);
+  const { epochRanges } = EpochRanges.decode((await records.get(key)) ?? noBytes);
   const begun = epochRanges.filter(({ first }) => first <= through.index);
   // The record isn't written again when `last` of the newest range moves.
   return begun.map((range, at) => ({

@@ -1,7 +1,7 @@
 import { leaveDamage } from '../../base/errors.js';
 import type { DataFolder } from '../../log/directory/data-folder.js';
 import { missingRecord, putSealed, unseal } from '../../log/engine/record.js';
-import type { EventLog } from '../../log/event-log.js';
+import type { Store } from '../../log/open-log.js';
 import { type Damage, damageOf, openLog } from '../../log/open-log.js';
 import { mayKeepPart } from '../protocol/space.js';
 import { incompleteKey } from './base.js';
@@ -28,32 +28,35 @@ export interface StoreFault {
 }
 
 /** Opens a node's store, or says what is wrong with it. Rejects if it can't be read for another reason, e.g. too many open files. */
-export async function openStore(options: OpenStoreOptions): Promise<EventLog | StoreFault> {
+export async function openStore(options: OpenStoreOptions): Promise<Store | StoreFault> {
   const { folder, fatal } = options;
   const { engine, dir } = folder;
   await repairReadLeaseLimit(options);
-  const { log, damage: ofLog } = await openLog({ engine, fatal });
+  const { damage: ofLog, ...store } = await openLog({ engine, fatal });
+  const { log, records } = store;
   // A state transfer or the emptying of this store was interrupted: nothing in it counts (R17).
   if ((await engine.get(incompleteKey).catch(leaveDamage)) !== undefined) {
-    if (ofLog === undefined && (await canResume(log))) return log;
+    if (ofLog === undefined && (await canResume(store))) return store;
     await log.release();
     return { fault: 'incomplete', why: `the store in ${dir} holds a part of a snapshot only` };
   }
-  const damage = ofLog ?? (await damageOfState(log, options));
+  const damage = ofLog ?? (await damageOfState(store, options));
   if (damage !== undefined) {
     await log.release();
     return faultOfDamage(folder, damage);
   }
   if (!folder.hasVersions) await folder.switchToVersions();
-  await deleteOldLayout(log);
-  return log;
+  await deleteOldLayout(records);
+  return store;
 }
 
-async function canResume(log: EventLog): Promise<boolean> {
-  const { transferred, findings } = (await remember(log).catch(leaveDamage)) ?? {};
-  if (log.damage !== undefined || findings?.damage !== '') return false;
+async function canResume(store: Store): Promise<boolean> {
+  const { records } = store;
+  const { transferred, findings } = (await remember(store).catch(leaveDamage)) ?? {};
+  if (records.damage !== undefined || findings?.damage !== '') return false;
   return (
-    transferred !== undefined && mayKeepPart({ disk: log.space(), dataBytes: transferred.bytes })
+    transferred !== undefined &&
+    mayKeepPart({ disk: records.space(), dataBytes: transferred.bytes })
   );
 }
 
@@ -76,12 +79,13 @@ async function repairReadLeaseLimit({ folder, notice }: OpenStoreOptions): Promi
 
 /** Looks for damage in the records that a node starts from besides its log: the view, the watermark, sessions. Converts an old store. */
 async function damageOfState(
-  log: EventLog,
+  store: Store,
   { folder, beforeConversion }: OpenStoreOptions,
 ): Promise<Damage | undefined> {
+  const { log } = store;
   try {
-    if (!folder.hasVersions) await convert(log, folder.dir, beforeConversion);
-    const { seen } = await remember(log);
+    if (!folder.hasVersions) await convert(store, folder.dir, beforeConversion);
+    const { seen } = await remember(store);
     // R1: a node stores a view before it takes an entry in it.
     if (seen === undefined && log.last.index > log.start.index) {
       throw missingRecord(seenKey, 'log entries');

@@ -9,10 +9,11 @@ import type {
 } from '../../gen/keychaindb/v1/log.js';
 import type { LogBlock } from '../../log/block.js';
 import { parseVersionKey, versionPrefix } from '../../log/engine/keys.js';
+import type { Records } from '../../log/records.js';
 import { isIn, type NameRange } from '../../model/operations/key-range.js';
 import type { KeyValue } from '../../model/operations/key-value.js';
 import { commitThrough, emptyLedger, objectOf, sortExpired, stageBlock } from '../ledger/fold.js';
-import { entryOf, type Records, readWholeBase } from './base.js';
+import { entryOf, readWholeBase } from './base.js';
 import { ledgerAt, rememberRecord } from './node-store.js';
 import { type ObjectDigest, objectDigest, StateHash } from './state-hash.js';
 import { decodeRangeDeletion, decodeVersion, objectIn } from './version-record.js';

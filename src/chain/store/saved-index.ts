@@ -5,6 +5,8 @@ import { IndexChunk, type IndexedVersion, SavedIndex } from '../../gen/keychaind
 import { put } from '../../log/engine/engine.js';
 import { indexChunkKey, indexChunksOf, metaKey, rangeOfPrefix } from '../../log/engine/keys.js';
 import type { EventLog } from '../../log/event-log.js';
+import type { Store } from '../../log/open-log.js';
+import type { Records } from '../../log/records.js';
 import { deleteRecords } from './base.js';
 import type { KeyIndex } from './key-index.js';
 
@@ -29,30 +31,30 @@ export interface Saving {
 
 /** Writes the chunks, then the record that names them. Returns that record; undefined: the work was ended. */
 export async function saveIndex(
-  log: EventLog,
+  { log, records }: Store,
   index: KeyIndex,
   rangeDeletions: readonly Uint8Array[],
   { entry, revision, chunkBytes, goesOn }: Saving,
 ): Promise<SavedIndex | undefined> {
   const logStart = log.start.index;
   // An interrupted save may have left other chunks for this entry.
-  await deleteRecords(log, rangeOfPrefix(indexChunksOf(entry)), goesOn);
+  await deleteRecords(records, rangeOfPrefix(indexChunksOf(entry)), goesOn);
   if (!(await goesOn())) return undefined;
   let count = 0;
   for (const { bytes, versions } of chunksOf(index, entry, chunkBytes)) {
-    log.record([put(indexChunkKey(entry, count), bytes)], { sync: false });
+    records.write([put(indexChunkKey(entry, count), bytes)], { sync: false });
     count += versions;
-    await log.settled();
+    await records.settled();
     if (!(await goesOn())) return undefined;
   }
   const saved = { entry, revision, versions: count, logStart, rangeDeletions, sweptThrough: 0 };
-  await recordSaved(log, saved);
+  await recordSaved(records, saved);
   return saved;
 }
 
-export function recordSaved(log: EventLog, saved: SavedIndex): Promise<void> {
-  log.record([put(savedIndexKey, encoded(SavedIndex, saved))], { sync: false });
-  return log.settled();
+export function recordSaved(records: Records, saved: SavedIndex): Promise<void> {
+  records.write([put(savedIndexKey, encoded(SavedIndex, saved))], { sync: false });
+  return records.settled();
 }
 
 /** Once the log begins after the copy, a sweep may delete a tombstone that the copy lacks. A start would bring that key back. */
@@ -95,11 +97,11 @@ function* chunksOf(
 
 /** Fills an empty index. Returns undefined if the store has no copy that counts. Throws CORRUPT; the index is useless then. */
 export async function loadIndex(
-  log: EventLog,
+  { log, records }: Store,
   index: KeyIndex,
   watermark: number,
 ): Promise<SavedIndex | undefined> {
-  const bytes = await log.get(savedIndexKey);
+  const bytes = await records.get(savedIndexKey);
   const saved = bytes && SavedIndex.decode(bytes);
   if (!isUsable(saved, log) || saved.entry > watermark) return undefined;
   let count = 0;
@@ -111,7 +113,7 @@ export async function loadIndex(
     }
     last = next;
   };
-  for await (const [, chunk] of log.scan(indexChunksOf(saved.entry))) {
+  for await (const [, chunk] of records.scan(indexChunksOf(saved.entry))) {
     for (const each of IndexChunk.decode(chunk).versions) {
       // A version with a damaged record is left out, so that the start reads all records and reports the damage again.
       if (each.version > 0 && each.recordBytes === 0) continue;

@@ -25,6 +25,7 @@ import {
   refuseDropped,
   sameEntry,
 } from '../../log/event-log.js';
+import type { Records } from '../../log/records.js';
 import { endsOfStored } from '../../log/stored-block.js';
 import { type NameRange, rangeOfName } from '../../model/operations/key-range.js';
 import { commitThrough, emptyLedger, sortExpired, stageBlock } from '../ledger/fold.js';
@@ -80,6 +81,7 @@ const wholeState: StatePart = {
 interface ScrubParts {
   readonly state: NodeState;
   readonly log: EventLog;
+  readonly records: Records;
   readonly versions: VersionStore;
   readonly clock: Clock;
   /** Resolves when everything that is committed by now is in the store. */
@@ -181,7 +183,7 @@ class Pass {
 
   /** 'overtaken': compactions dropped the log faster than the pass could fold it. Rejects with CORRUPT. */
   async run(): Promise<'whole' | 'overtaken'> {
-    await this.#parts.log.verify(everything, () => this.#rest());
+    await this.#parts.records.verify(everything, () => this.#rest());
     const isFolded = await this.#followLog();
     await this.#checkBaseVersions();
     await this.#checkSums(versionsBetween(0, this.#parts.state.kept.base.id.index));
@@ -219,10 +221,10 @@ class Pass {
   }
 
   async #checkLog(): Promise<void> {
-    const { log, stored } = this.#parts;
+    const { log, records, stored } = this.#parts;
     // The base comes first: a later one could be newer than the stored ledger.
     const { start } = log;
-    const whole = await readWholeBase(log);
+    const whole = await readWholeBase(records);
     await stored();
     const kept = await this.#storedLedger();
     const folded = ledgerAt(whole?.base);
@@ -253,7 +255,7 @@ class Pass {
   async #storedLedger(): Promise<Ledger> {
     const ledger = emptyLedger();
     let records = 0;
-    for await (const [key, value] of this.#parts.log.scan(metaPrefix, sessionPrefix)) {
+    for await (const [key, value] of this.#parts.records.scan(metaPrefix, sessionPrefix)) {
       if (equalBytes(key, watermarkKey)) {
         const { generation, index } = StoredWatermark.decode(value);
         ledger.watermark = { generation, index };
@@ -287,14 +289,16 @@ class Pass {
    * and no read would notice. Rejects if a record is damaged: reads notice that themselves.
    */
   async #blameValues(after: EntryId): Promise<void> {
-    const { log } = this.#parts;
+    const { log, records } = this.#parts;
     const next = { ...blocksBetween(after.index, lastEntry), limit: batchEntries };
-    for await (const page of log.sealedPages(next)) {
+    for await (const page of records.sealedPages(next)) {
       for (const [key, sealed] of page) {
         const { previous, end } = endsOfStored(unseal(key, sealed));
         if (await log.readFromDisk(previous, end.index, 1).catch(leaveDamage)) continue;
         const names: string[] = [];
-        for await (const versions of log.sealedPages(versionsBetween(previous.index, end.index))) {
+        for await (const versions of records.sealedPages(
+          versionsBetween(previous.index, end.index),
+        )) {
           for (const [version, record] of versions) unseal(version, record);
           names.push(...versions.map(([version]) => parseVersionKey(version).name));
         }
@@ -305,14 +309,14 @@ class Pass {
   }
 
   async #checkVersions(blocks: readonly LogBlock[]): Promise<void> {
-    const { log } = this.#parts;
+    const { log, records } = this.#parts;
     const [first, last] = [blocks[0], blocks.at(-1)];
     if (first === undefined || last === undefined) return;
-    const records = blocks.flatMap((block) => versionRecordsOf(block));
-    const written = new Map(records.map(({ key, bytes }) => [toMapKey(key), bytes]));
+    const versions = blocks.flatMap((block) => versionRecordsOf(block));
+    const written = new Map(versions.map(({ key, bytes }) => [toMapKey(key), bytes]));
     const wrong: string[] = [];
     const range = versionsBetween(first.previous.index, last.end.index);
-    for await (const page of log.sealedPages(range)) {
+    for await (const page of records.sealedPages(range)) {
       for (const [key, sealed] of page) {
         const name = toMapKey(key);
         if (!equalBytes(unseal(key, sealed), written.get(name) ?? noBytes)) wrong.push(name);
@@ -400,7 +404,7 @@ class Pass {
       const range: ScanRange = { gte: from, lt, limit: batchEntries };
       let bytes = 0;
       from = undefined;
-      for await (const page of this.#parts.log.sealedPages(range)) {
+      for await (const page of this.#parts.records.sealedPages(range)) {
         for (const [key, sealed] of page) bytes += unseal(key, sealed).length;
         const [last] = page.at(-1) ?? [];
         from = last && afterKey(last);

@@ -4,7 +4,8 @@ import { encoded } from '../../base/message-writer.js';
 import { AuthState } from '../../gen/keychaindb/v1/auth.js';
 import { type EntryId, type SnapshotRecord, StoredWatermark } from '../../gen/keychaindb/v1/log.js';
 import { metaPrefix, sessionPrefix, usersKey } from '../../log/engine/keys.js';
-import { BlocksDropped, type EventLog, origin, refuseDropped } from '../../log/event-log.js';
+import { BlocksDropped, origin, refuseDropped } from '../../log/event-log.js';
+import type { Store } from '../../log/open-log.js';
 import { noUsers, toState } from '../../model/auth/users.js';
 import type { KeyValue } from '../../model/operations/key-value.js';
 import { emptyLedger } from '../ledger/fold.js';
@@ -123,14 +124,14 @@ export interface StoredHash {
 
 /** Hashes a node's store. There is one scan at a time: callers that come meanwhile share its result. */
 export class StoreHasher {
-  readonly #log: EventLog;
+  readonly #store: Store;
   readonly #versions: VersionStore;
   readonly #stored: () => Promise<void>;
   #running: Promise<StoredHash> | undefined;
 
   /** @param stored resolves when everything that is committed by now is in the store */
-  constructor(log: EventLog, versions: VersionStore, stored: () => Promise<void>) {
-    this.#log = log;
+  constructor(store: Store, versions: VersionStore, stored: () => Promise<void>) {
+    this.#store = store;
     this.#versions = versions;
     this.#stored = stored;
   }
@@ -146,7 +147,7 @@ export class StoreHasher {
     for (;;) {
       await this.#stored();
       try {
-        return await hashStored(this.#log, this.#versions);
+        return await hashStored(this.#store, this.#versions);
       } catch (error) {
         if (!(error instanceof BlocksDropped)) throw error;
       }
@@ -155,10 +156,13 @@ export class StoreHasher {
 }
 
 /** Throws BlocksDropped if a compaction overtakes the scan. */
-export async function hashStored(log: EventLog, versions: VersionStore): Promise<StoredHash> {
+export async function hashStored(
+  { log, records }: Store,
+  versions: VersionStore,
+): Promise<StoredHash> {
   const tally = new BaseTally();
   let [watermark, revision] = [origin, 0];
-  for await (const [key, value] of log.scan(metaPrefix, sessionPrefix)) {
+  for await (const [key, value] of records.scan(metaPrefix, sessionPrefix)) {
     if (equalBytes(key, watermarkKey)) {
       const stored = StoredWatermark.decode(value);
       watermark = { generation: stored.generation, index: stored.index };

@@ -18,6 +18,8 @@ import {
 } from '../../log/engine/keys.js';
 import { type EventLog, type LogBlock, sameEntry } from '../../log/event-log.js';
 import type { OfKind, Subscribers } from '../../log/loop/subscribers.js';
+import type { Store } from '../../log/open-log.js';
+import type { RecordReader } from '../../log/records.js';
 import { noUsers } from '../../model/auth/users.js';
 import { revisionBefore } from '../ledger/fold.js';
 import {
@@ -49,6 +51,7 @@ interface Committed {
 /** Reads parts of the state for comparisons (R18); nothing else waits for these reads. */
 export class StateScan {
   readonly #log: EventLog;
+  readonly #records: RecordReader;
   readonly #clock: Clock;
   readonly #pace: ComparePace;
   readonly #committed: Committed;
@@ -65,13 +68,14 @@ export class StateScan {
   };
 
   constructor(
-    log: EventLog,
+    { log, records }: Store,
     clock: Clock,
     pace: ComparePace,
     committed: Committed,
     give: (input: ChainInput) => void,
   ) {
     this.#log = log;
+    this.#records = records;
     this.#clock = clock;
     this.#pace = pace;
     this.#committed = committed;
@@ -116,7 +120,7 @@ export class StateScan {
   async #chunk(from: Uint8Array, to: Uint8Array): Promise<StateChunk> {
     // Commits that are not in the store would have to be folded from the log, all in one turn.
     await this.#committed.stored();
-    return readChunk(this.#log, { from, to }, this.#pace, this.#committed);
+    return readChunk(this.#records, { from, to }, this.#pace, this.#committed);
   }
 
   /** Undefined after an error. Reports a damaged record; a log that doesn't reach back is no damage. */
@@ -148,15 +152,15 @@ export interface StateChunk {
  * @param limits how much is read, about, if the part doesn't end at `to` before; a part never ends within a lease or a session
  */
 export async function readChunk(
-  log: EventLog,
+  records: RecordReader,
   { from, to }: Pick<StateRange, 'from' | 'to'>,
   limits: Pick<ComparePace, 'records' | 'bytes'>,
   committed: Omit<Committed, 'stored'>,
 ): Promise<StateChunk> {
   const part = new Replay();
-  const { generation, index } = await readWatermark(log);
+  const { generation, index } = await readWatermark(records);
   part.ledger.watermark = { generation, index };
-  let [records, bytes] = [0, 0];
+  let [count, bytes] = [0, 0];
   let end: Uint8Array | undefined;
   if (from[0] === objectPrefix[0]) {
     const last = to[0] === objectPrefix[0] ? to.subarray(1) : undefined;
@@ -167,21 +171,21 @@ export async function readChunk(
       part.write(key, object);
       bytes += key.length + object.value.length;
     }
-    records = page.keys;
+    count = page.keys;
     end = page.next && objectKey(page.next);
   }
   let owner = '';
   const first = Buffer.compare(from, usersKey) > 0 ? from : usersKey;
-  for await (const [key, value] of end === undefined ? log.scan(first, sessionPrefix) : []) {
+  for await (const [key, value] of end === undefined ? records.scan(first, sessionPrefix) : []) {
     if (Buffer.compare(key, to) >= 0) break;
     const of = toMapKey(ownerOf(key));
-    if (of !== owner && (records >= limits.records || bytes >= limits.bytes)) {
+    if (of !== owner && (count >= limits.records || bytes >= limits.bytes)) {
       end = fromMapKey(of);
       break;
     }
     rememberRecord(part.ledger, key, value);
     owner = of;
-    records += 1;
+    count += 1;
     bytes += key.length + value.length;
   }
   return { part, range: { from, to: end ?? to, through: committed.watermark() } };

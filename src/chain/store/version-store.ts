@@ -18,7 +18,7 @@ import {
   versionsBetween,
 } from '../../log/engine/keys.js';
 import { checksumBytes, nameOf, unseal } from '../../log/engine/record.js';
-import type { EventLog } from '../../log/event-log.js';
+import type { Store } from '../../log/open-log.js';
 import type { WantedVersion } from '../../log/read-versions.js';
 import type { NameRange } from '../../model/operations/key-range.js';
 import type { KeyValue } from '../../model/operations/key-value.js';
@@ -84,7 +84,7 @@ export class VersionStore {
   readonly holds = new Holds();
   hits = 0;
   misses = 0;
-  readonly #log: EventLog;
+  readonly #store: Store;
   readonly #options: VersionStoreOptions;
   #cache: ValueCache;
   /** The keys of the records that delete ranges, oldest first. */
@@ -95,8 +95,8 @@ export class VersionStore {
   #pastDamage: { readonly damage: string; readonly before: number } | undefined;
   readonly #loads = new RunningReads();
 
-  constructor(log: EventLog, options: VersionStoreOptions) {
-    this.#log = log;
+  constructor(store: Store, options: VersionStoreOptions) {
+    this.#store = store;
     this.#options = options;
     this.index = new KeyIndex(options.leafKeys);
     this.#cache = new ValueCache(this.index, options.cacheBytes);
@@ -129,7 +129,7 @@ export class VersionStore {
   async open(watermark: number): Promise<string | undefined> {
     this.clear();
     const loading = this.index;
-    const saved = await loadIndex(this.#log, loading, watermark).catch(leaveDamage);
+    const saved = await loadIndex(this.#store, loading, watermark).catch(leaveDamage);
     if (loading !== this.index) throw replaced();
     if (saved === undefined) this.clear();
     this.#saved = saved;
@@ -137,10 +137,12 @@ export class VersionStore {
     const { index } = this;
     this.#swept = (saved?.versions ?? 0) - index.rows.size;
     const unsaved = versionsBetween(saved?.entry ?? 0, watermark);
-    const ofTables = await this.#log.verify(unsaved).then(() => undefined, messageOfDamage);
+    const ofTables = await this.#store.records
+      .verify(unsaved)
+      .then(() => undefined, messageOfDamage);
     let damage: string | undefined;
     let revision = saved?.revision ?? 0;
-    for await (const page of this.#log.sealedPages(unsaved)) {
+    for await (const page of this.#store.records.sealedPages(unsaved)) {
       if (index !== this.index) throw replaced();
       for (const [key, sealed, address] of page) {
         const { entry, name, isDeletion, isRange } = parseVersionKey(key);
@@ -157,7 +159,7 @@ export class VersionStore {
         else revision = index.rows.revision.of(this.add(name, entry, record, address));
       }
     }
-    const stored = await this.#log.get(tallyKey);
+    const stored = await this.#store.records.get(tallyKey);
     const expected = stored === undefined ? '' : toMapKey(stored);
     if (expected.startsWith(`${watermark} `) && expected !== tallyOf(index, watermark)) {
       const what = `records of versions through entry ${watermark} are missing`;
@@ -166,7 +168,7 @@ export class VersionStore {
     if (ofTables === undefined) return damage;
     // Only the tally shows that the scan has found the newest version of each key.
     if (!expected.startsWith(`${watermark} `)) throw new KeychainError('CORRUPT', ofTables);
-    const before = Math.max(revision, (await readWatermark(this.#log)).revision);
+    const before = Math.max(revision, (await readWatermark(this.#store.records)).revision);
     this.#pastDamage = { damage: ofTables, before };
     return damage ?? ofTables;
   }
@@ -207,7 +209,7 @@ export class VersionStore {
   }
 
   get #valid(): SavedIndex | undefined {
-    return isUsable(this.#saved, this.#log) ? this.#saved : undefined;
+    return isUsable(this.#saved, this.#store.log) ? this.#saved : undefined;
   }
 
   /** No sweep may run meanwhile. */
@@ -215,7 +217,7 @@ export class VersionStore {
     if (this.#pastDamage !== undefined) return;
     const { index } = this;
     const ranges = this.#rangeDeletions.filter((key) => numberOf(key) <= saving.entry);
-    const saved = await saveIndex(this.#log, index, ranges, saving);
+    const saved = await saveIndex(this.#store, index, ranges, saving);
     if (index !== this.index || saved === undefined) return;
     this.#saved = saved;
     this.#swept = 0;
@@ -225,8 +227,8 @@ export class VersionStore {
   async deleteOldCopies(goesOn: Saving['goesOn']): Promise<number> {
     const all = rangeOfPrefix(indexPrefix);
     const kept = rangeOfPrefix(indexChunksOf(this.savedThrough ?? lastEntry));
-    const older = await deleteRecords(this.#log, { gte: all.gte, lt: kept.gte }, goesOn);
-    return older + (await deleteRecords(this.#log, { gte: kept.lt, lt: all.lt }, goesOn));
+    const older = await deleteRecords(this.#store.records, { gte: all.gte, lt: kept.gte }, goesOn);
+    return older + (await deleteRecords(this.#store.records, { gte: kept.lt, lt: all.lt }, goesOn));
   }
 
   /** The record that lets the next start check its index; it belongs into the batch of the watermark. */
@@ -317,11 +319,11 @@ export class VersionStore {
   ): Promise<(Uint8Array | undefined)[]> {
     const group = this.#loads.begin();
     try {
-      const records = await this.#log.getVersions(wanted, mayScan);
+      const records = await this.#store.records.getVersions(wanted, mayScan);
       if (!records.includes(undefined)) return records;
       // The versions of a block that a start has found in the log may still wait for their batch.
-      await this.#log.settled();
-      return await this.#log.getVersions(wanted, mayScan);
+      await this.#store.records.settled();
+      return await this.#store.records.getVersions(wanted, mayScan);
     } finally {
       this.#loads.end(group);
     }
@@ -348,13 +350,13 @@ export class VersionStore {
     await this.#delete(ranges);
     const saved = this.#valid;
     if (saved !== undefined && this.#swept > 0)
-      await recordSaved(this.#log, { ...saved, sweptThrough: entry });
+      await recordSaved(this.#store.records, { ...saved, sweptThrough: entry });
   }
 
   async #delete(keys: readonly Uint8Array[]): Promise<void> {
     if (keys.length === 0) return;
-    this.#log.record(keys.map(del), { sync: false });
-    await this.#log.settled();
+    this.#store.records.write(keys.map(del), { sync: false });
+    await this.#store.records.settled();
   }
 
   /** The version that a later write has replaced; undefined: it was swept. A promise: the disk is being read. Rejects with CORRUPT. */
@@ -380,7 +382,7 @@ export class VersionStore {
     { index, revision }: Version,
   ): Promise<KeyValue | undefined> {
     const key = versionKey(index, fromMapKey(name), false);
-    const [record] = await this.#log.getVersions([{ key, length: 0, address: 0 }], false);
+    const [record] = await this.#store.records.getVersions([{ key, length: 0, address: 0 }], false);
     if (record !== undefined) return decodeVersion(record, index);
     const row = this.index.find(name, revision);
     return this.index.rows.entry.of(row) === index ? this.object(name, row, 'list') : undefined;

@@ -13,6 +13,7 @@ import {
   sameEntry,
 } from '../../log/event-log.js';
 import type { OfKind, Subscribers } from '../../log/loop/subscribers.js';
+import type { Records } from '../../log/records.js';
 import type { Channel, ChannelHandler, Dialer } from '../../rpc/streams/channel.js';
 import { pings } from '../../rpc/streams/pings.js';
 import { downMessage, feedEnd } from '../protocol/downstream.js';
@@ -61,6 +62,7 @@ const feedRetryMs = 200;
 export interface LinkParts {
   readonly state: NodeState;
   readonly log: EventLog;
+  readonly records: Pick<Records, 'scan' | 'sealedPages'>;
   readonly clock: Clock;
   readonly versions: VersionStore;
   readonly notice?: ((text: string) => void) | undefined;
@@ -238,7 +240,7 @@ export class Links {
     common: EntryId | undefined,
     transferred?: TransferProgress,
   ): void {
-    const { state, log, clock, versions, pace: options } = this.#parts;
+    const { state, log, records, clock, versions, pace: options } = this.#parts;
     const channel = this.#accepted.get(link);
     if (channel === undefined) return;
     const { active, down, spares } = state;
@@ -269,7 +271,7 @@ export class Links {
     if (common === undefined) {
       const { epochRanges } = state.ledger;
       const [level, chunkBytes] = [active?.records ?? 0, options.chunkBytes];
-      const source = { log, clock, versions, epochRanges, level, chunkBytes };
+      const source = { log, records, clock, versions, epochRanges, level, chunkBytes };
       new SnapshotFeed(forwarder, source, pace).run(first, transferred).catch(failed);
     } else {
       // Commits wait for a follower that counts, and the second copy of the data is urgent: these are fed without rests.

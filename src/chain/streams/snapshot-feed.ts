@@ -16,6 +16,7 @@ import {
 } from '../../log/engine/keys.js';
 import { unseal, valueIn } from '../../log/engine/record.js';
 import { type EventLog, refuseDropped } from '../../log/event-log.js';
+import type { Records } from '../../log/records.js';
 import { cutAfter } from '../ledger/epoch-ranges.js';
 import { chunkOf, entryOf, inChunks, readWholeBase, revisionOfBase } from '../store/base.js';
 import { isKept, referenceTo } from '../store/kept-part.js';
@@ -41,6 +42,7 @@ type Chunks = AsyncIterable<readonly SnapshotRecord[]>;
 
 export interface SnapshotSource {
   readonly log: EventLog;
+  readonly records: Pick<Records, 'scan' | 'sealedPages'>;
   readonly versions: VersionStore;
   readonly clock: Clock;
   readonly chunkBytes: number;
@@ -73,7 +75,7 @@ export class SnapshotFeed {
     const forwarder = this.#forwarder;
     // After one message the follower takes pings as signs of life, however long the next one takes.
     forwarder.say({ ...first, common: undefined });
-    const whole = await readWholeBase(log);
+    const whole = await readWholeBase(this.#source.records);
     if (whole === undefined)
       throw new KeychainError('CORRUPT', 'no base stands for what the log has lost');
     const { base } = whole;
@@ -162,7 +164,7 @@ class ScannedRecord implements SnapshotRecord {
 
 /** The version records of the state at a base, checked and with their checksums, in the order in which they lie on the disk. */
 async function* versionsAt(
-  { log, versions, chunkBytes }: SnapshotSource,
+  { log, records: stored, versions, chunkBytes }: SnapshotSource,
   base: SnapshotBase,
 ): Chunks {
   const { index } = versions;
@@ -177,7 +179,7 @@ async function* versionsAt(
     const records: SnapshotRecord[] = [];
     let [bytes, scanned] = [0, 0];
     hasMore = false;
-    for await (const page of log.sealedPages({ gte, lt, limit })) {
+    for await (const page of stored.sealedPages({ gte, lt, limit })) {
       for (const [key, sealed] of page) {
         const { name, entry, isDeletion, isRange } = parseVersionKey(key);
         bytes += sealed.length;

@@ -2,7 +2,7 @@ import type { Cancel, Clock } from '../../base/clock.js';
 import { HopRecord } from '../../gen/keychaindb/v1/log.js';
 import type { WriteOp } from '../../log/engine/engine.js';
 import { hopKey, hopPrefix, numberOf } from '../../log/engine/keys.js';
-import type { EventLog } from '../../log/event-log.js';
+import type { Records } from '../../log/records.js';
 
 /** Hop records that a node keeps on its disk. */
 const hopRecordsMax = 16_384;
@@ -11,7 +11,7 @@ const gatherMs = 1_000;
 
 /** Hop records of traced blocks, beside the log and never synced for their own sake: a crash loses traces, not data. */
 export class HopStore {
-  readonly #log: EventLog;
+  readonly #records: Records;
   /** Indices of the stored records, oldest first; undefined until the disk was looked at. */
   #stored: number[] | undefined;
   #looking = false;
@@ -19,8 +19,8 @@ export class HopStore {
   #cancel: Cancel | undefined;
   readonly #clock: Clock;
 
-  constructor(log: EventLog, clock: Clock) {
-    this.#log = log;
+  constructor(records: Records, clock: Clock) {
+    this.#records = records;
     this.#clock = clock;
   }
 
@@ -51,12 +51,12 @@ export class HopStore {
     for (const oldest of stored.splice(0, Math.max(0, stored.length - hopRecordsMax))) {
       ops.push({ type: 'del', key: hopKey(oldest) });
     }
-    this.#log.record(ops, { sync: false });
+    this.#records.write(ops, { sync: false });
   }
 
   async #look(): Promise<void> {
     const stored: number[] = [];
-    for await (const [key] of this.#log.scan(hopPrefix)) stored.push(numberOf(key));
+    for await (const [key] of this.#records.scan(hopPrefix)) stored.push(numberOf(key));
     this.#stored = [...stored, ...(this.#stored ?? [])];
   }
 }

@@ -5,6 +5,7 @@ import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { OperationResult } from '../../gen/keychaindb/v1/kv.js';
 import type { EntryId, Envelope, HopRecord, RequestId } from '../../gen/keychaindb/v1/log.js';
 import type { EventLog, LogBlock } from '../../log/event-log.js';
+import type { Store } from '../../log/open-log.js';
 import { revisionIn } from '../../model/operations/lookup.js';
 import { contextOf, isSampled, parentIdOf, traceIdOf } from '../../rpc/streams/trace-context.js';
 import {
@@ -75,13 +76,19 @@ export class NodeTracing {
   #closed = false;
   #seen: { readonly epoch: number; readonly at: number } | undefined;
 
-  constructor(state: NodeState, log: EventLog, clock: Clock, telemetry: NodeTelemetry, hops: Hops) {
+  constructor(
+    state: NodeState,
+    { log, records }: Store,
+    clock: Clock,
+    telemetry: NodeTelemetry,
+    hops: Hops,
+  ) {
     this.#state = state;
     this.#log = log;
     this.#clock = clock;
     this.#telemetry = telemetry;
     this.#hops = hops;
-    this.#store = new HopStore(log, clock);
+    this.#store = new HopStore(records, clock);
   }
 
   /** Is there a sink that takes spans? */

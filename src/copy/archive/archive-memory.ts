@@ -5,7 +5,7 @@ import type { NodeState } from '../../chain/protocol/state.js';
 import { ArchiveUse, type TimelineOrigin } from '../../gen/keychaindb/v1/archive.js';
 import { put, type WriteOp } from '../../log/engine/engine.js';
 import { metaKey } from '../../log/engine/keys.js';
-import type { EventLog } from '../../log/event-log.js';
+import type { Store } from '../../log/open-log.js';
 
 const archiveUseKey = metaKey('archive');
 
@@ -16,18 +16,18 @@ export function recordUse(use: ArchiveUse): WriteOp {
 /** R37: where the cluster has archived, as the store of one node remembers it. Members learn it from the tail. */
 export class ArchiveMemory {
   readonly #state: NodeState;
-  readonly #log: EventLog;
+  readonly #store: Store;
   readonly #askMembers: () => Promise<ArchiveUse | undefined>;
   #bytes: Uint8Array | undefined;
 
-  constructor(state: NodeState, log: EventLog, askMembers: () => Promise<ArchiveUse | undefined>) {
+  constructor(state: NodeState, store: Store, askMembers: () => Promise<ArchiveUse | undefined>) {
     this.#state = state;
-    this.#log = log;
+    this.#store = store;
     this.#askMembers = askMembers;
   }
 
   async own(): Promise<ArchiveUse | undefined> {
-    const stored = this.#bytes ?? (await this.#log.get(archiveUseKey).catch(leaveDamage));
+    const stored = this.#bytes ?? (await this.#store.records.get(archiveUseKey).catch(leaveDamage));
     this.#bytes ??= stored ?? noBytes;
     return this.#bytes.length > 0 ? ArchiveUse.decode(this.#bytes) : undefined;
   }
@@ -42,7 +42,7 @@ export class ArchiveMemory {
     const { incomplete, removed } = this.#state;
     if (incomplete || removed || equalBytes(bytes, this.#bytes ?? noBytes)) return;
     this.#bytes = bytes;
-    this.#log.record([recordUse(use)], { sync: true });
+    this.#store.records.write([recordUse(use)], { sync: true });
   }
 
   /** A restore has stored the origin. After a recovery (R27, R36) the fork is the last entry before the new lineage. */
@@ -53,7 +53,7 @@ export class ArchiveMemory {
     const { ledger, active } = this.#state;
     const epoch = active?.recoveredEpoch ?? 0;
     const index = ledger.epochRanges.findLast(({ generation }) => generation < epoch)?.last ?? 0;
-    const last = (await this.#log.blockOf(index).catch(leaveDamage))?.entries.at(-1);
+    const last = (await this.#store.log.blockOf(index).catch(leaveDamage))?.entries.at(-1);
     const revision = last?.revision ?? 0;
     const fork = { index, revision, time: last ? wallOf(last) : 0 };
     return { parent: use.timeline, fork, restoredAt: 0, flags: '' };

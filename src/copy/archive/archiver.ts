@@ -13,7 +13,7 @@ import {
 } from '../../gen/keychaindb/v1/archive.js';
 import type { ArchiveVitals, Member, View } from '../../gen/keychaindb/v1/coordinator.js';
 import { ServerService } from '../../gen/keychaindb/v1/server.js';
-import type { EventLog } from '../../log/event-log.js';
+import type { Store } from '../../log/open-log.js';
 import { type Method, unary } from '../../rpc/method.js';
 import type { Network } from '../../rpc/network.js';
 import type { Logger } from '../../telemetry/log.js';
@@ -115,17 +115,17 @@ export class Archiver {
   ];
 
   /** Follows one incarnation until `release`. */
-  follow(node: ShippingParts['node'], log: EventLog): void {
+  follow(node: ShippingParts['node'], store: Store): void {
     if (this.#config === undefined) return;
     const { clock, random } = this.#host;
     const failed = (message: string): void => {
       this.#errors += 1;
       this.#notice.say(message, clock.monotonic());
     };
-    const memory = new ArchiveMemory(node.state, log, () =>
+    const memory = new ArchiveMemory(node.state, store, () =>
       this.#useAt(node.state.seen, node.state.self.id),
     );
-    const parts = { ...this.#config, node, log, memory, clock, random, failed };
+    const parts = { ...this.#config, node, log: store.log, memory, clock, random, failed };
     const standby = new Standby(parts, this.#ask);
     this.#following = { parts, standby, cancel: every(clock, tickMs, () => this.#tick()) };
     node.versions.holds.ofArchive = () =>

@@ -8,7 +8,8 @@ import type { SavedOthers, SnapshotEnd } from '../../gen/keychaindb/v1/backup.js
 import type { RangeEntry } from '../../gen/keychaindb/v1/kv.js';
 import { ChainRecord, EntryId, type Envelope } from '../../gen/keychaindb/v1/log.js';
 import type { Identity } from '../../log/directory/data-folder.js';
-import type { EventLog, LogBlock } from '../../log/event-log.js';
+import type { LogBlock } from '../../log/event-log.js';
+import type { Records } from '../../log/records.js';
 import { afterChange, fromState, noUsers, toState, type Users } from '../../model/auth/users.js';
 import {
   deletedRangesOf,
@@ -19,7 +20,7 @@ import {
 import { type RestoredPart, restoredEntry } from './restored-node.js';
 
 /** The folder of a node of the old cluster, as the log tools open it. */
-export interface SurvivingLog extends SearchedLog, Pick<EventLog, 'get'> {
+export interface SurvivingLog extends SearchedLog, Pick<Records, 'get'> {
   readonly dir: string;
   readonly identity: Pick<Identity, 'kind'>;
   /** Hex. */

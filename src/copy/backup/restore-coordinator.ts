@@ -93,11 +93,11 @@ async function ofFolder(dir: string): Promise<SnapshotClusterResponse> {
     refuseNewer(identity, dir);
     if (identity.kind === 'node') return await ofNode(engine, dir);
     await engine.verify(everything);
-    const { log, damage } = await openLog({ engine, fatal: rethrow });
+    const { damage, ...store } = await openLog({ engine, fatal: rethrow });
     if (damage !== undefined) {
       throw new KeychainError('CORRUPT', `the log in ${dir} is damaged: ${damage.message}`);
     }
-    const durable = await readDurable(log);
+    const durable = await readDurable(store);
     const { snapshot } = durable;
     const from = snapshot === undefined ? undefined : decodeRegistry(snapshot.state);
     const blocks = durable.log.between(snapshotId(snapshot).index + 1, durable.log.last.index);

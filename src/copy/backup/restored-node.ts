@@ -25,8 +25,8 @@ import {
   versionPrefix,
 } from '../../log/engine/keys.js';
 import { openEngine as openOnDisk } from '../../log/engine/rocks-engine.js';
-import type { EventLog } from '../../log/event-log.js';
-import { openLog } from '../../log/open-log.js';
+import { openLog, type Store } from '../../log/open-log.js';
+import type { Records } from '../../log/records.js';
 import { isStandby, noUsers, toState } from '../../model/auth/users.js';
 import { isIn, namesOf } from '../../model/operations/key-range.js';
 import type { Part } from './snapshot-format.js';
@@ -69,8 +69,7 @@ export type Leased = Map<
   { readonly key: Uint8Array; readonly lease: string; readonly revision: number }
 >;
 
-interface Store {
-  readonly log: EventLog;
+interface NewStore extends Store {
   readonly versions: VersionLoader;
   readonly storeId: Uint8Array;
 }
@@ -86,7 +85,7 @@ export async function restoreNode(
   readonly isStandby: boolean;
 }> {
   const { random, progress, revisionAfter } = options;
-  let store: Store | undefined;
+  let store: NewStore | undefined;
   const leased: Leased = new Map();
   let others: SavedOthers = { leases: [], users: undefined };
   let keys = 0;
@@ -94,22 +93,22 @@ export async function restoreNode(
     for await (const { $case, value } of parts) {
       // The beginning of the file was read: it is a snapshot.
       store ??= await openStore(options);
-      const { log, versions, storeId } = store;
+      const { records, versions, storeId } = store;
       if ($case === 'keys') {
         await versions.add(recordsOf(value, leased));
         keys += value.put.length;
         progress?.(keys);
       } else if ($case === 'deletedRange') {
         await versions.endRun();
-        await deleteRange(log, value, leased);
+        await deleteRange(records, value, leased);
       } else if ($case === 'others') others = value;
       else if ($case === 'end') {
         await versions.endRun();
-        log.record(options.metaRecords?.() ?? [], { sync: false });
+        records.write(options.metaRecords?.() ?? [], { sync: false });
         const users = restoredUsers(others, value, options);
         const revision = isStandby(users) ? value.revision : revisionAfter(value);
-        const records = [...leaseRecords(others, leased), ...userRecords(users, random)];
-        await finish(log, records, value, revision);
+        const ofBase = [...leaseRecords(others, leased), ...userRecords(users, random)];
+        await finish(store, ofBase, value, revision);
         return { end: value, revision, storeId, isStandby: isStandby(users) };
       }
     }
@@ -126,13 +125,13 @@ async function openStore({
   random,
   fatal,
   openEngine = (at) => makeFolder(at).then(() => openOnDisk(at)),
-}: RestoredNodeOptions): Promise<Store> {
+}: RestoredNodeOptions): Promise<NewStore> {
   const folder = await DataFolder.open({ dir, kind: 'node', id, random, openEngine });
   await folder.bindCluster(clusterId);
   await folder.raiseFormat(formatOfRecords(recordLevelKnown));
   await folder.switchToVersions();
-  const { log } = await openLog({ engine: folder.engine, fatal });
-  return { log, versions: new VersionLoader(log), storeId: folder.storeId };
+  const { log, records } = await openLog({ engine: folder.engine, fatal });
+  return { log, records, versions: new VersionLoader(records), storeId: folder.storeId };
 }
 
 /** Later parts replace earlier ones. */
@@ -151,38 +150,38 @@ function recordsOf({ put, deleted }: SavedKeys, leased: Leased): readonly WriteO
   return ops;
 }
 
-async function deleteRange(log: EventLog, range: DeletedRange, leased: Leased): Promise<void> {
+async function deleteRange(records: Records, range: DeletedRange, leased: Leased): Promise<void> {
   const { from, to } = range;
   const { index } = restoredEntry;
   const lt = to.length === 0 ? endOfPrefix(versionPrefix) : versionKey(index, to, false);
-  await deleteRecords(log, { gte: versionKey(index, from, false), lt });
+  await deleteRecords(records, { gte: versionKey(index, from, false), lt });
   const names = namesOf(range);
   for (const name of leased.keys()) if (isIn(names, name)) leased.delete(name);
 }
 
 /** Makes the store whole. */
 async function finish(
-  log: EventLog,
-  records: SnapshotRecord[],
+  { log, records }: Store,
+  ofBase: SnapshotRecord[],
   end: SnapshotEnd,
   revision: number,
 ): Promise<void> {
   let keys = 0;
   const all = { ...rangeOfPrefix(versionPrefix), ignoresValues: true } as const;
-  for await (const page of log.sealedPages(all)) keys += page.length;
+  for await (const page of records.sealedPages(all)) keys += page.length;
   if (keys !== end.keys) {
     const message = `the snapshot says that it has ${end.keys} keys, and it has ${keys}: take another backup`;
     throw new KeychainError('CORRUPT', message);
   }
-  records.sort((a, b) => Buffer.compare(a.key, b.key));
+  ofBase.sort((a, b) => Buffer.compare(a.key, b.key));
   const { generation, index } = restoredEntry;
   const epochRanges = [{ generation, first: index, last: index }];
   const figures = { chunks: 0, objects: keys, sessions: 0, stateHash: '' };
   const base = { ...figures, at: restoredEntry, time: end.at, revision, epochRanges };
-  log.record(
+  records.write(
     [
-      ...records.map((record): WriteOp => ({ type: 'put', ...record })),
-      ...recordBase({ base, records }, undefined, chunkBytesMax),
+      ...ofBase.map((record): WriteOp => ({ type: 'put', ...record })),
+      ...recordBase({ base, records: ofBase }, undefined, chunkBytesMax),
       recordWatermark(restoredEntry, revision, revision),
       { type: 'put', key: epochRangesKey, value: EpochRanges.encode({ epochRanges }).finish() },
     ],

@@ -20,7 +20,7 @@ export interface Put {
   readonly type: 'put';
   readonly key: Uint8Array;
   readonly value: Uint8Array;
-  /** The value with its checksum, if the caller has it: `EventLog` then need not copy the value. */
+  /** The value with its checksum, if the caller has it: `Records` then need not copy the value. */
   readonly sealed?: Uint8Array;
   readonly owner?: Addressed;
   /** The value as a sequence of pieces. If these are present, reading `value` copies them. */

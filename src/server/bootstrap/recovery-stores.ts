@@ -90,9 +90,9 @@ async function copyAtRest(
   { fatal }: Host,
 ): Promise<SurvivingCopy | undefined> {
   if (engine.damage !== undefined) return undefined;
-  const { log, damage } = await openLog({ engine, fatal });
-  const ledger = damage === undefined ? await rememberLedger(log).catch(leaveDamage) : undefined;
-  await log.release();
+  const { damage, ...store } = await openLog({ engine, fatal });
+  const ledger = damage === undefined ? await rememberLedger(store).catch(leaveDamage) : undefined;
+  await store.log.release();
   if (ledger === undefined) return undefined;
   const { last, lastAt: at, clockOffsetMs } = ledger;
   return { ...SurvivingCopy.decode(noBytes), last, lastAt: wallOf({ at, clockOffsetMs }) };

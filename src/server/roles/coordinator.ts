@@ -191,7 +191,7 @@ function copiesOf({ own, raft }: Voter, { peers }: ServerConfig, host: Host): Co
 
 async function startVoter(plan: CoordinatorPlan, config: ServerConfig, host: Host): Promise<Voter> {
   const { store, address, founders, listed, rolledBack } = plan;
-  const { folder, log } = store;
+  const { folder, log, records } = store;
   const { clock, random, network, telemetry, fatal } = host;
   const { cluster } = host.handshake;
   const { id } = folder;
@@ -213,6 +213,7 @@ async function startVoter(plan: CoordinatorPlan, config: ServerConfig, host: Hos
     random,
     timing: config.timing,
     log,
+    records,
     dialer: network.dialer(RaftService.messages),
     prober: network,
     machine: registry,

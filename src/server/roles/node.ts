@@ -30,7 +30,7 @@ import type { LogPosition } from '../../gen/keychaindb/v1/kv.js';
 import type { DescribeResponse } from '../../gen/keychaindb/v1/server.js';
 import type { GetTraceRequest } from '../../gen/keychaindb/v1/telemetry.js';
 import { type DataFolder, formatOfRecords } from '../../log/directory/data-folder.js';
-import type { EventLog } from '../../log/event-log.js';
+import type { Store } from '../../log/open-log.js';
 import type { Method } from '../../rpc/method.js';
 import { retriedVerbs } from '../../rpc/retry/cluster-verbs.js';
 import type { Span } from '../../telemetry/span.js';
@@ -160,7 +160,7 @@ export class NodeRole {
   }
 
   /** Runs until `stop` is called, then closes the store. @param address host:port at which the others reach this node */
-  async run(opened: EventLog, address: string): Promise<void> {
+  async run(first: Store, address: string): Promise<void> {
     const { directories, clock, life$, fatal } = this.#host;
     const { folder } = this.#plan;
     const { id, dir } = folder;
@@ -172,14 +172,14 @@ export class NodeRole {
       this.#current?.damaged(gone);
     });
     const upkeep = this.store.upkeep$.subscribe((step) => this.#yieldStore(step));
-    let log = opened;
+    let opened = first;
     let above = 0;
     while (!this.#isStopping) {
-      const removal = await this.#runIncarnation(log, address, above);
+      const removal = await this.#runIncarnation(opened, address, above);
       if (removal === undefined) break;
       if (removal instanceof KeychainError) {
-        await log.release();
-        log = await this.store.repair(
+        await opened.log.release();
+        opened = await this.store.repair(
           faultOfDamage(folder, { kind: 'gap', message: removal.message }),
         );
         continue;
@@ -192,12 +192,12 @@ export class NodeRole {
       life$.next({ type: 'IncarnationEnded', wipe, cause, why });
       above = removal.above;
       if (!wipe || this.#current === undefined) continue;
-      await log.release();
-      log = await this.store.replace(removal, this.#current.state);
+      await opened.log.release();
+      opened = await this.store.replace(removal, this.#current.state);
     }
     stopWatching();
     upkeep.unsubscribe();
-    await log.close();
+    await opened.log.close();
   }
 
   /** Ends `run`. `leaves`: the node first tells the coordinators that it leaves the chain. */
@@ -225,7 +225,7 @@ export class NodeRole {
    * @param above the new incarnation gets a higher number than this one
    */
   async #runIncarnation(
-    log: EventLog,
+    opened: Store,
     address: string,
     above: number,
   ): Promise<Removal | KeychainError | undefined> {
@@ -234,8 +234,8 @@ export class NodeRole {
     this.#firstIncarnation ??= incarnation;
     const { id, storeId } = folder;
     const identity = { id, storeId, address, incarnation, process: this.#firstIncarnation, zone };
-    const started = await this.#host.observer?.nodeStarts(log);
-    const handle = await startNode(this.#optionsOf(identity, log)).catch((error: unknown) => {
+    const started = await this.#host.observer?.nodeStarts(opened);
+    const handle = await startNode(this.#optionsOf(identity, opened)).catch((error: unknown) => {
       if (!isDamage(error)) throw error;
       return KeychainError.from(error);
     });
@@ -243,7 +243,7 @@ export class NodeRole {
     this.#current = handle;
     this.#hasSyncedCommits = false;
     started?.(handle);
-    this.#archiver.follow(handle, log);
+    this.#archiver.follow(handle, opened);
     const { state } = handle;
     const following = handle
       .eventsOf(...followedEvents)
@@ -266,9 +266,9 @@ export class NodeRole {
     return removal === undefined || this.#isStopping ? undefined : removal;
   }
 
-  #optionsOf(identity: NodeOptions['identity'], log: EventLog): NodeOptions {
+  #optionsOf(identity: NodeOptions['identity'], { log, records }: Store): NodeOptions {
     const { clock, random, usage, health, network, handshake, telemetry, fatal } = this.#host;
-    const { timing, recordLevel: records = recordLevelKnown } = this.#config;
+    const { timing, recordLevel = recordLevelKnown } = this.#config;
     const isUnset = this.#config.proxy !== undefined && this.#host.clientAuth === 'unset';
     const { accepts, folder, dataDir: _, ...tuning } = this.#plan;
     const dialer = ownCoordinators(
@@ -293,6 +293,7 @@ export class NodeRole {
       timing,
       log,
       records,
+      recordLevel,
       peers: network.dialer(ChainService.peer),
       probes: network.dialer(ChainService.probe),
       links: network.dialer(ChainService.follow),

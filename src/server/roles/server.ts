@@ -269,7 +269,7 @@ class Server {
     this.#coordinator?.begin();
 
     const store = node?.store.open();
-    const running = store?.then((log) => node?.run(log, this.#address));
+    const running = store?.then((opened) => node?.run(opened, this.#address));
     this.#keepMembership().catch(this.#host.fatal);
     const ending = firstValueFrom(this.#ending$.pipe(filter((each) => each !== undefined)));
     this.#rivals?.changes$

@@ -7,7 +7,7 @@ import { openStore, type StoreFault } from '../../chain/store/open-store.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import { conversionWarning, type DataFolder } from '../../log/directory/data-folder.js';
 import type { QuarantinedCopy } from '../../log/directory/set-aside.js';
-import type { EventLog } from '../../log/event-log.js';
+import type { Store } from '../../log/open-log.js';
 import { isSurvivor } from '../../model/view.js';
 import type { ClusterVerbs } from '../../rpc/retry/cluster-verbs.js';
 import { type Host, ticks } from '../host.js';
@@ -66,7 +66,7 @@ export class NodeStore {
   }
 
   /** Rejects with CORRUPT if the node must halt. A store that can't be read for another reason, such as too many open files, is not changed. */
-  async open(): Promise<EventLog> {
+  async open(): Promise<Store> {
     const { folder, keeper, admin } = this.#node;
     const { engine } = folder;
     if ((engine.space?.()?.freeBytes ?? Infinity) < startBytesMin) await this.#tidy(true);
@@ -79,7 +79,7 @@ export class NodeStore {
   }
 
   /** Replaces a store that the node can't start on. Its log must be released. */
-  async repair({ fault, why }: StoreFault): Promise<EventLog> {
+  async repair({ fault, why }: StoreFault): Promise<Store> {
     const { folder, keeper, admin } = this.#node;
     this.#host.life$.next({ type: 'StoreRefused', role: 'node', fault });
     const finding = await (fault === 'incomplete'
@@ -90,7 +90,7 @@ export class NodeStore {
   }
 
   /** Replaces the store of an incarnation that has asked for that. Its log must be released. */
-  async replace(removal: Removal, state: NodeState): Promise<EventLog> {
+  async replace(removal: Removal, state: NodeState): Promise<Store> {
     const { folder, keeper } = this.#node;
     await keeper.resolve(folder, findingOfRemoval(removal, state));
     this.#isRefill ||= removal.cause === 'noSpace';
@@ -107,7 +107,7 @@ export class NodeStore {
     );
   }
 
-  async #openLog(): Promise<EventLog> {
+  async #openLog(): Promise<Store> {
     const { folder } = this.#node;
     const { directories, telemetry, fatal } = this.#host;
     const opened = await openStore({

@@ -4,6 +4,7 @@ import type { DataFolder } from '../../log/directory/data-folder.js';
 import { everything } from '../../log/engine/engine.js';
 import type { EventLog } from '../../log/event-log.js';
 import { damageOf, openLog } from '../../log/open-log.js';
+import type { Records } from '../../log/records.js';
 import { readDurable } from '../../raft/durable-record.js';
 import { isVoter } from '../../raft/group.js';
 import type { RaftHandle } from '../../raft/runtime.js';
@@ -19,6 +20,7 @@ const checkMs = 60_000;
 export interface VoteStore {
   readonly folder: DataFolder;
   readonly log: EventLog;
+  readonly records: Records;
   readonly durable: DurableState;
 }
 
@@ -29,9 +31,9 @@ export async function readVoteStore(folder: DataFolder, { fatal }: Host): Promis
     if (notes.isRolledBack)
       throw new KeychainError('CORRUPT', 'it is an older copy, which may lack votes');
     await engine.verify?.(everything);
-    const { log, damage } = await openLog({ engine, fatal });
+    const { damage, ...store } = await openLog({ engine, fatal });
     if (damage !== undefined) throw new KeychainError('CORRUPT', damage.message);
-    return { folder, log, durable: await readDurable(log) };
+    return { folder, ...store, durable: await readDurable(store) };
   } catch (error) {
     await engine.close();
     const { message } = damageOf(error);

@@ -23,10 +23,10 @@ async function revisionsAt(
   it: ArchivedCluster,
   time: number,
 ): Promise<readonly (number | string)[]> {
-  const { log } = it.tail;
-  assert(log !== undefined);
+  const { log, records } = it.tail;
+  assert(log !== undefined && records !== undefined);
   return [
-    await it.done(revisionAtTime(log, log.last.index, time).catch(String)),
+    await it.done(revisionAtTime({ log, records }, log.last.index, time).catch(String)),
     await it.archive.restore({ time }).then(({ revision }) => revision, String),
   ];
 }

@@ -21,7 +21,7 @@ t.test('a view from before the first write lets no empty store go on', async (t)
   await restoreCluster({ from, dataDir, id: 'new', listen: 'new:1', lossy: true });
 
   const engine = await RocksEngine.open(dataDir, { readOnly: true });
-  const { snapshot } = await readDurable((await openLog({ engine, fatal: rethrow })).log);
+  const { snapshot } = await readDurable(await openLog({ engine, fatal: rethrow }));
   await engine.close();
   t.equal(snapshot && decodeRegistry(snapshot.state).view.eligible?.isNewChain, false);
 });

@@ -10,7 +10,7 @@ async function callsFor(parts: readonly string[], value: Buffer): Promise<string
     letter < 'a' ? del(Buffer.from(letter.toLowerCase())) : put(Buffer.from(letter), value);
   const loader = new VersionLoader({
     load: (ops) => calls.push(`load ${ops.map(letterOf).join('')}`),
-    record: (ops) => calls.push(`record ${ops.map(letterOf).join('')}`),
+    write: (ops) => calls.push(`record ${ops.map(letterOf).join('')}`),
     settled: async () => {},
   });
   for (const part of parts) await loader.add([...part].map(opOf));

@@ -145,11 +145,12 @@ async function filled(): Promise<DataFolder> {
   const folder = await open(new MemoryEngine());
   await folder.bindCluster(Uint8Array.of(1));
   await folder.nextIncarnation(1_000);
-  const { log } = await openLog({ engine: folder.engine, fatal: () => undefined });
-  log.append(blocks(origin, 5), [put(metaKey('lease-max'), '400'), put(metaKey('seen'), 'view')]);
+  const { log, records } = await openLog({ engine: folder.engine, fatal: () => undefined });
+  log.append(blocks(origin, 5));
+  records.write([put(metaKey('lease-max'), '400'), put(metaKey('seen'), 'view')], { sync: true });
   log.append(blocks({ generation: 1, index: 5 }, 5));
   await log.settled();
-  log.record([put(objectKey(key('k')), 'v')], { sync: true });
+  records.write([put(objectKey(key('k')), 'v')], { sync: true });
   await log.settled();
   return folder;
 }
@@ -170,10 +171,10 @@ t.test('wipe leaves the identity and the named records, with a new store id', as
   t.equal(toHex(again.storeId), toHex(folder.storeId));
   t.equal(await again.nextIncarnation(5), 1_001, 'incarnations go on');
   await again.bindCluster(Uint8Array.of(2));
-  const { log, damage } = await openLog({ engine: again.engine, fatal: () => undefined });
+  const { log, records, damage } = await openLog({ engine: again.engine, fatal: () => undefined });
   t.equal(damage, undefined, 'an emptied store is not behind');
   t.equal(nameOf(log.last), '0/0');
-  t.same(await log.get(metaKey('lease-max')), key('400'));
+  t.same(await records.get(metaKey('lease-max')), key('400'));
 });
 
 t.test('wipe takes a damaged store too', async (t) => {

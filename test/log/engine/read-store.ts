@@ -8,10 +8,10 @@ import { all, blocks, text } from '../support.js';
 
 async function read(dir: string): Promise<string> {
   const engine = await RocksEngine.open(dir);
-  const { log, damage } = await openLog({ engine, fatal: say });
+  const { log, records, damage } = await openLog({ engine, fatal: say });
   if (damage !== undefined) return `${damage.kind}: ${damage.message}`;
   const found = await all(log.read(origin));
-  const vote = await log.get(metaKey('vote'));
+  const vote = await records.get(metaKey('vote'));
   const wanted = blocks(origin, found.length);
   const wrong = found.findIndex((b, i) => Buffer.compare(b.bytes, wanted[i]?.bytes ?? b.bytes));
   await engine.close();

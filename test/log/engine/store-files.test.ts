@@ -8,7 +8,8 @@ import { maskedChecksum } from '../../../src/log/engine/file-encoding.js';
 import { blockPrefix, leaseKey, rangeOfPrefix, versionKey } from '../../../src/log/engine/keys.js';
 import { RocksEngine } from '../../../src/log/engine/rocks-engine.js';
 import { checkTable } from '../../../src/log/engine/table.js';
-import { type EventLog, origin } from '../../../src/log/event-log.js';
+import { origin } from '../../../src/log/event-log.js';
+import type { Store } from '../../../src/log/open-log.js';
 import { damageOf, openLog } from '../../../src/log/open-log.js';
 import { SeededRandom } from '../../../tools/lab/base/seeded-random.js';
 import { damageFile, damageKinds } from '../../../tools/lab/damage/files.js';
@@ -24,11 +25,18 @@ function fatal(error: unknown): never {
 }
 
 /** Each batch has a block, a version, and one of a few records that are overwritten. */
-async function write(log: EventLog, random: SeededRandom, batches: number): Promise<void> {
+async function write(
+  { log, records }: Store,
+  random: SeededRandom,
+  batches: number,
+): Promise<void> {
   for (let done = 0; done < batches; done += 1) {
     const next = block(log.last);
     const version = put(versionKey(next.end.index, key('k'), false), random.bytes(3_000));
-    log.append([next], [version, put(leaseKey(String(random.int(30))), random.bytes(200))]);
+    log.append([next]);
+    records.write([version, put(leaseKey(String(random.int(30))), random.bytes(200))], {
+      sync: true,
+    });
     await log.settled();
   }
 }
@@ -39,8 +47,8 @@ async function closedStore(t: Test, prepare: (dir: string) => Promise<void>): Pr
   await prepare(dir);
   const random = new SeededRandom(seed);
   for (let starts = 0; starts < 3; starts += 1) {
-    const { log } = await openLog({ engine: await RocksEngine.open(dir), fatal });
-    await write(log, random, 30);
+    const { log, records } = await openLog({ engine: await RocksEngine.open(dir), fatal });
+    await write({ log, records }, random, 30);
     await log.close();
   }
   return dir;
@@ -146,9 +154,9 @@ for (const { name, prepare, table } of engines) {
       t.match(engine.damage, /store\/\d+\.(sst|ldb) has a wrong checksum in the block at byte 0$/);
       await engine.clear([put(key('m1'), key('kept'))]);
       t.same([engine.damage, await filesOf(dir, table)], [undefined, []]);
-      const { log } = await openLog({ engine, fatal });
+      const { log, records } = await openLog({ engine, fatal });
       t.same(log.last, origin);
-      await write(log, new SeededRandom(seed), 1);
+      await write({ log, records }, new SeededRandom(seed), 1);
       await log.close();
       t.equal(((await contentOf(dir)) as Map<string, string>).get('m1'), 'kept');
       t.equal((await filesOf(dir, table)).length, 1, 'the store keeps its engine');

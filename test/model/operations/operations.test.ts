@@ -4,7 +4,7 @@ import { recordLevelKnown } from '../../../src/base/record-level.js';
 import { StoredState } from '../../../src/chain/store/stored-state.js';
 import { VersionStore } from '../../../src/chain/store/version-store.js';
 import { type Keys, KVService, Relation } from '../../../src/gen/keychaindb/v1/kv.js';
-import type { EventLog } from '../../../src/log/event-log.js';
+import type { Store } from '../../../src/log/open-log.js';
 import { history } from '../../../src/model/operations/history.js';
 import type { KeyValue } from '../../../src/model/operations/key-value.js';
 import {
@@ -185,7 +185,7 @@ t.test('a fingerprint tells all of a request but its id', async (t) => {
 });
 
 t.test('a history comes in pages, and says where history begins', async (t) => {
-  const store = new VersionStore({} as EventLog, { cacheBytes: 1 << 20 });
+  const store = new VersionStore({} as Store, { cacheBytes: 1 << 20 });
   for (const revision of [3, 5, 7, 8, 9]) {
     const version = revision === 5 ? 0 : 1;
     const written = { revision, index: revision, createRevision: 3, version, replaced: undefined };

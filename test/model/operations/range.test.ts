@@ -3,7 +3,7 @@ import { noBytes } from '../../../src/base/bytes.js';
 import { StoredState } from '../../../src/chain/store/stored-state.js';
 import { VersionStore } from '../../../src/chain/store/version-store.js';
 import { RangeRequest, type RangeResponse } from '../../../src/gen/keychaindb/v1/kv.js';
-import type { EventLog } from '../../../src/log/event-log.js';
+import type { Store } from '../../../src/log/open-log.js';
 import { noUsers } from '../../../src/model/auth/users.js';
 import type { StateRead } from '../../../src/model/operations/operation.js';
 import { range } from '../../../src/model/operations/range.js';
@@ -12,7 +12,7 @@ import type { StateView } from '../../../src/model/operations/state-read.js';
 const served = { node: 'node-1', epoch: 1, watermark: 9, askedTail: false, chainId: 1 };
 const all = Array.from({ length: 25 }, (_, i) => Buffer.from(`k${String(i).padStart(2, '0')}`));
 
-const store = new VersionStore({} as EventLog, { cacheBytes: 1 << 20 });
+const store = new VersionStore({} as Store, { cacheBytes: 1 << 20 });
 for (const key of all) {
   store.commit(key, {
     value: key,

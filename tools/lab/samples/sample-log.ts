@@ -45,17 +45,17 @@ export async function writeSampleLog(dir: string, options: SampleOptions): Promi
     openEngine: (path) => RocksEngine.open(path),
   });
   await folder.switchToVersions();
-  const { log } = await openLog({
+  const { log, records } = await openLog({
     engine: folder.engine,
     fatal: (error) => {
       throw error;
     },
   });
   const view = { ...viewOf(1, []), clusterId: new Uint8Array(16).fill(9) };
-  log.record(recordSeen(view), { sync: false });
+  records.write(recordSeen(view), { sync: false });
   const random = new SeededRandom(seed);
   const ledger = emptyLedger();
-  const changes = new CommitChanges(log, new VersionStore(log, { cacheBytes: 0 }));
+  const changes = new CommitChanges(records, new VersionStore({ log, records }, { cacheBytes: 0 }));
   const versions = new Map<string, { createRevision: number; version: number }>();
   let previous = origin;
   for (let done = 0; done < entries; ) {
@@ -69,7 +69,7 @@ export async function writeSampleLog(dir: string, options: SampleOptions): Promi
     });
     stageBlock(ledger, block);
     commitThrough(ledger, block.end, changes);
-    log.append([block], [], versionRecordsOf);
+    log.append([block], versionRecordsOf);
     changes.committed(
       { ...emptyLedger(), watermark: block.end, historyFrom: 1, committedRevision: 0 },
       0,

@@ -1,6 +1,7 @@
 import type { NodeHandle } from '../../../src/chain/runtime.js';
 import type { CoordinatorHandle } from '../../../src/coordinator/runtime.js';
 import type { EventLog } from '../../../src/log/event-log.js';
+import type { Records } from '../../../src/log/records.js';
 import type { RaftHandle } from '../../../src/raft/runtime.js';
 import type { CoordinatorConfig } from '../../../src/server/config.js';
 import type { Host } from '../../../src/server/host.js';
@@ -143,6 +144,7 @@ export class Machine {
       role.raft = undefined;
       role.node = undefined;
       role.log = undefined;
+      role.records = undefined;
       role.clients = undefined;
     }
   }
@@ -207,6 +209,7 @@ export class Place {
   node?: NodeHandle | undefined;
   /** The write log of the present incarnation. */
   log?: EventLog | undefined;
+  records?: Records | undefined;
   /** The address for clients, while it is open. */
   clients?: Calls | undefined;
   /** The incarnation under which its disk lost or changed synced data; -1 outside of the chain, and for a coordinator. */

@@ -8,7 +8,8 @@ import { readWatermark } from '../../../src/chain/store/node-store.js';
 import type { CoordinatorHandle } from '../../../src/coordinator/runtime.js';
 import type { View } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import type { EntryId } from '../../../src/gen/keychaindb/v1/log.js';
-import type { EventLog, LogBlock } from '../../../src/log/event-log.js';
+import type { LogBlock } from '../../../src/log/event-log.js';
+import type { Store } from '../../../src/log/open-log.js';
 import { isVoter } from '../../../src/raft/group.js';
 import type { RaftHandle } from '../../../src/raft/runtime.js';
 import type { RoleObserver } from '../../../src/server/host.js';
@@ -59,7 +60,7 @@ export class ProcessObserver implements RoleObserver {
     this.#process = process;
   }
 
-  async nodeStarts(log: EventLog): Promise<(node: NodeHandle) => void> {
+  async nodeStarts({ log, records }: Store): Promise<(node: NodeHandle) => void> {
     const node = this.#machine.role('node');
     if (this.#wasEmptied) {
       if (node.rotten === true) this.#cluster.coverage.count('damaged record read, synced anew');
@@ -73,7 +74,7 @@ export class ProcessObserver implements RoleObserver {
       for await (const block of log.read(after)) held.push(block);
     };
     const readUncommitted = async (): Promise<void> =>
-      read(await readWatermark(log)).catch(leaveDamage);
+      read(await readWatermark(records)).catch(leaveDamage);
     if (isWrong) await readUncommitted();
     else {
       await read(log.start).catch((error: unknown) => {
@@ -88,6 +89,7 @@ export class ProcessObserver implements RoleObserver {
       const { unsaved, index } = handle.versions;
       if (unsaved < index.rows.size) this.#cluster.coverage.count('started from a saved index');
       node.log = log;
+      node.records = records;
       this.#watchNode(node, handle, held);
       void handle.removed.then(({ wipe }) => {
         this.#wasEmptied = wipe;

@@ -3,9 +3,8 @@ import { decodeRegistry } from '../../../src/coordinator/registry/registry-state
 import { replayEntries } from '../../../src/coordinator/registry-machine.js';
 import { readIdentity } from '../../../src/log/directory/data-folder.js';
 import { BlobEngine } from '../../../src/log/engine/blob-engine.js';
-import type { EventLog } from '../../../src/log/event-log.js';
 import { decodeHighWater } from '../../../src/log/high-water.js';
-import { openLog } from '../../../src/log/open-log.js';
+import { openLog, type Store } from '../../../src/log/open-log.js';
 import { readDurable } from '../../../src/raft/durable-record.js';
 import { snapshotId } from '../../../src/raft/state.js';
 import { LogFolder } from '../../log/folder.js';
@@ -28,9 +27,9 @@ export async function compareWithReplay(cluster: SimCluster): Promise<void> {
     // A node may refuse a rotten object, so its state can't be read.
     if (node === undefined || place.rotten === true) continue;
     const { stateHash, hashedAt: watermark } = await node.inspect(true);
-    const log = await copyOfLog(place);
-    if (log === undefined || watermark === undefined) continue;
-    const replayed = await replay(log, watermark);
+    const store = await copyOfStore(place);
+    if (store === undefined || watermark === undefined) continue;
+    const replayed = await replay(store, watermark);
     check(replayed.hash === stateHash, 'replay', "a node's state is the replay of its log", {
       id: place.id,
       watermark,
@@ -69,9 +68,9 @@ async function verifyDisks(cluster: SimCluster): Promise<void> {
 
 async function compareCoordinator(place: Place): Promise<void> {
   if (place.raft === undefined) return;
-  const log = await copyOfLog(place);
-  if (log === undefined) return;
-  const durable = await readDurable(log);
+  const store = await copyOfStore(place);
+  if (store === undefined) return;
+  const durable = await readDurable(store);
   const { state } = place.raft;
   check(
     durable.term === state.durable.term && durable.vote === state.durable.vote,
@@ -94,16 +93,16 @@ async function compareCoordinator(place: Place): Promise<void> {
   );
 }
 
-/** The log that a process would find if it started now, on a copy of the disk. */
-async function copyOfLog(place: Place): Promise<EventLog | undefined> {
+/** The store that a process would find if it started now, on a copy of the disk. */
+async function copyOfStore(place: Place): Promise<Store | undefined> {
   const copy = place.disk?.copy();
   if (copy === undefined) return undefined;
-  const { log, damage } = await openLog({
+  const { damage, ...store } = await openLog({
     engine: await BlobEngine.open(copy),
     fatal: (error) => {
       throw error;
     },
   });
   check(damage === undefined, 'replay', 'a healthy disk is whole', { id: place.id, damage });
-  return log;
+  return store;
 }

@@ -96,7 +96,7 @@ export const archive: readonly Mutant[] = [
   defect(
     'a restart forgets the archive',
     'archive-memory',
-    'this.#log.record([recordUse(use)], { sync: true });',
+    'this.#store.records.write([recordUse(use)], { sync: true });',
     '',
   ),
   defect('members check nothing', 'standby', "this.loops.start('check', () => this.#check());", ''),

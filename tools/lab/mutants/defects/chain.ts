@@ -236,8 +236,8 @@ export const chain: readonly Mutant[] = [
       // `remember` looks for the part once more.
       {
         file: 'chain/store/node-store.ts',
-        find: 'if ((await log.get(incompleteKey)) !== undefined) {',
-        put: 'if (((await log.get(incompleteKey)) as unknown) === log) {',
+        find: 'if ((await records.get(incompleteKey)) !== undefined) {',
+        put: 'if (((await records.get(incompleteKey)) as unknown) === records) {',
       },
     ],
   },
@@ -294,8 +294,8 @@ export const chain: readonly Mutant[] = [
     'the log is dropped through a base that was not stored',
     'R17',
     'chain/store/compaction.ts',
-    'log.record(records, { sync: true });',
-    'void records;',
+    'records.write(recordBase(whole, old?.base, this.#options.chunkBytes), { sync: true });',
+    'void recordBase(whole, old?.base, this.#options.chunkBytes);',
   ),
   one(
     'a snapshot is whole before its last chunk',
@@ -663,7 +663,7 @@ export const chain: readonly Mutant[] = [
     'a view that was seen is not on the disk',
     'R1',
     'chain/store/node-log.ts',
-    'this.#log.record([...recordSeen(view), ...served], { sync: true });',
+    'this.#records.write([...recordSeen(view), ...served], { sync: true });',
     'void [recordSeen, served];',
   ),
   {

@@ -258,7 +258,7 @@ export const evidence: readonly Mutant[] = [
     'damage: a scrub leaves out the tables',
     'R18',
     'chain/store/scrub.ts',
-    '    await this.#parts.log.verify(everything, () => this.#rest());\n',
+    '    await this.#parts.records.verify(everything, () => this.#rest());\n',
     '',
   ),
   one(

@@ -44,7 +44,7 @@ export const raft: readonly Mutant[] = [
     'term and vote are not synced',
     'Raft figure 2, B3',
     'raft/durable-record.ts',
-    'log.record(recordVote(event.term, event.vote), { sync: true });',
+    'records.write(recordVote(event.term, event.vote), { sync: true });',
     'void recordVote;',
   ),
   one(
@@ -221,7 +221,7 @@ export const raft: readonly Mutant[] = [
     'the log loses its beginning before the snapshot is on the disk',
     'B10',
     'raft/durable-record.ts',
-    'log.record([recordSnapshot(event.snapshot)], { sync: true });\n      log.drop(state.log.base);',
+    'records.write([recordSnapshot(event.snapshot)], { sync: true });\n      log.drop(state.log.base);',
     'log.drop(state.log.base);',
   ),
   one(

@@ -4,7 +4,7 @@ export const log: readonly Mutant[] = [
   one(
     'sync is switched off',
     'log',
-    'log/event-log.ts',
+    'log/batch-writer.ts',
     'return this.#engine.write(ops, { sync });',
     'return this.#engine.write(ops, { sync: sync && false });',
   ),
@@ -88,7 +88,7 @@ export const log: readonly Mutant[] = [
   one(
     'a cut leaves its blocks on the disk',
     'R6',
-    'log/event-log.ts',
+    'log/batch-writer.ts',
     '{ ...range, ignoresValues: true }',
     '{ ...range, limit: 0 }',
   ),
@@ -116,7 +116,7 @@ export const log: readonly Mutant[] = [
   one(
     'a cut leaves its versions on the disk',
     'R6',
-    'log/event-log.ts',
+    'log/batch-writer.ts',
     'if (!isReset) ranges.push(',
     'if (isReset && !isReset) ranges.push(',
   ),
@@ -166,8 +166,8 @@ export const log: readonly Mutant[] = [
     'damage: a store counts as converted before it is',
     'log',
     'chain/store/open-store.ts',
-    'if (!folder.hasVersions) await convert(log, folder.dir, beforeConversion);',
-    'if (!folder.hasVersions) {\n await folder.switchToVersions();\n await convert(log, folder.dir, beforeConversion);\n }',
+    'if (!folder.hasVersions) await convert(store, folder.dir, beforeConversion);',
+    'if (!folder.hasVersions) {\n await folder.switchToVersions();\n await convert(store, folder.dir, beforeConversion);\n }',
   ),
   one(
     'space: a new store dials on a full disk',
@@ -292,7 +292,7 @@ export const log: readonly Mutant[] = [
     'space: a node knows nothing of its disk before its first tick',
     'R31',
     'chain/runtime.ts',
-    ', disk: log.space() };',
+    ', disk: records.space() };',
     ' };',
   ),
 ];
@@ -563,7 +563,7 @@ export const store: readonly Mutant[] = [
   one(
     'bulk: the records beside a run are lost',
     'R17',
-    'log/event-log.ts',
+    'log/batch-writer.ts',
     'ops.length > 0 || batch.sync',
     'batch.sync',
   ),
@@ -592,8 +592,8 @@ export const store: readonly Mutant[] = [
     'bulk: a restore forgets the changes of earlier keys',
     'R17',
     'copy/backup/version-loader.ts',
-    'record(this.#late,',
-    'record([],',
+    'write(this.#late,',
+    'write([],',
   ),
   one(
     'store: the values of blocks are read in small pages',
@@ -668,7 +668,7 @@ export const store: readonly Mutant[] = [
   one(
     'blobs: a read finds the value of an entry that was cut',
     'R17',
-    'log/event-log.ts',
+    'log/records.ts',
     'isSynced ? read()',
     'isSynced || wanted.length > 0 ? read()',
   ),
@@ -823,7 +823,7 @@ export const store: readonly Mutant[] = [
     'blobs: a start forgets the garbage',
     'R17',
     'chain/store/compaction.ts',
-    'parts.log.blobBytes - usedBytes',
+    'parts.records.blobBytes - usedBytes',
     '-usedBytes',
   ),
   one(
