@@ -33,7 +33,11 @@ export function filesOf(suite: Suite): readonly string[] {
 /** @param name a group of test/long, `ci` for test/ci, or `all` for both folders */
 export function filesOfGroup(name: string): readonly string[] {
   if (name === 'all') return filesOf('long');
-  if (name === 'ci') return allFiles().filter((file) => folderOf(file) === 'ci');
+  // The short rounds come first, so that a slow machine does not leave them out.
+  if (name === 'ci')
+    return [
+      ...new Set(['ci/short-rounds', ...allFiles().filter((file) => folderOf(file) === 'ci')]),
+    ];
   const files = groups[name]?.files;
   if (files !== undefined) return files.map((file) => `long/${file}`);
   throw new Error(

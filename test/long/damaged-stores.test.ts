@@ -14,7 +14,6 @@ import t, { type Test } from 'tap';
 import { run } from '../../tools/bench/programs.js';
 import { SeededRandom } from '../../tools/lab/base/seeded-random.js';
 import { until } from '../../tools/lab/base/until.js';
-import { Model } from '../../tools/lab/damage/model.js';
 import {
   Lab,
   type LabProcess,
@@ -22,6 +21,7 @@ import {
   type ServersOptions,
 } from '../../tools/lab/processes/cluster.js';
 import { call, membersOf } from '../../tools/lab/processes/members.js';
+import { Model } from '../../tools/lab/runner/faults/model.js';
 
 /* Real servers with damaged files. `node dist/tools/lab/damage.js` tries random damage. */
 

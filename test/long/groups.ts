@@ -36,8 +36,7 @@ export const groups: Readonly<Record<string, Group>> = {
       'src/raft',
       'src/log/loop',
       'src/rpc/streams',
-      'tools/lab/chaos',
-      'tools/lab/days',
+      'tools/lab/runner',
     ],
     files: [
       'days',
@@ -50,7 +49,13 @@ export const groups: Readonly<Record<string, Group>> = {
     ],
   },
   storage: {
-    paths: ['src/log/', 'src/chain/store', 'src/server/stores', 'tools/log', 'tools/lab/damage'],
+    paths: [
+      'src/log/',
+      'src/chain/store',
+      'src/server/stores',
+      'tools/log',
+      'tools/lab/runner/faults',
+    ],
     files: [
       'blob-files',
       'compare',

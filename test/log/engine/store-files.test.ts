@@ -12,7 +12,7 @@ import { origin } from '../../../src/log/event-log.js';
 import type { Store } from '../../../src/log/open-log.js';
 import { damageOf, openLog } from '../../../src/log/open-log.js';
 import { SeededRandom } from '../../../tools/lab/base/seeded-random.js';
-import { damageFile, damageKinds } from '../../../tools/lab/damage/files.js';
+import { damageFile, damageKinds } from '../../../tools/lab/runner/faults/damaged-files.js';
 import { refusal } from '../../support/refusal.js';
 import { all, block, key } from '../support.js';
 import { engines } from './native-engines.js';

@@ -142,6 +142,8 @@ export class Lab {
   readonly #demo: ChildProcess | undefined;
   readonly #removesDir: boolean;
   readonly #started = new Set<ChildProcess>();
+  /** The pids that got SIGKILL or SIGTERM from `signal`. */
+  readonly #ended = new Set<number>();
   readonly #clients: KeychainClient[] = [];
   #options: ServersOptions = {};
 
@@ -449,7 +451,15 @@ export class Lab {
 
   signal(id: string, signal: NodeJS.Signals): void {
     assert(this.isRunning(id), `${id} does not run, and cannot get ${signal}`);
-    process.kill(this.named(id).pid, signal);
+    const { pid } = this.named(id);
+    if (signal === 'SIGKILL' || signal === 'SIGTERM') this.#ended.add(pid);
+    process.kill(pid, signal);
+  }
+
+  /** The process was started, and nobody has told it to end. */
+  shouldRun(id: string): boolean {
+    const { pid } = this.named(id);
+    return pid !== 0 && !this.#ended.has(pid);
   }
 
   isRunning(id: string): boolean {
@@ -532,6 +542,7 @@ export class Lab {
   /** Takes over a process that was started elsewhere: `stop` ends it too. */
   adopt(id: string, child: ChildProcess): void {
     this.named(id).pid = child.pid ?? 0;
+    this.#ended.delete(child.pid ?? 0);
     this.#started.add(child);
   }
 

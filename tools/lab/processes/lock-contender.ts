@@ -3,8 +3,8 @@
  * Reports stand on stdout as lines of JSON, written at once, so that nothing is lost with the process.
  */
 import { writeSync } from 'node:fs';
+import { setTimeout as pause } from 'node:timers/promises';
 import { connect, KeychainError, type Lock } from '../../../src/client/client.js';
-import { pause } from './faults.js';
 import type { LockReport } from './holdings.js';
 import { guardedKey, lockName } from './lock-contest.js';
 

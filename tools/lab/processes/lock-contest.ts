@@ -2,9 +2,9 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import type { Lab } from './cluster.js';
-import { pause } from './faults.js';
 import { type Holdings, holdingsIn, type LockReport } from './holdings.js';
 
 export const lockName = 'contest/lock';

@@ -1,6 +1,9 @@
-/* Questions and changes that work for KeychainDB and for etcd alike, without TLS. */
+/* Questions and changes that work for KeychainDB and for etcd alike. Only `call` speaks TLS. */
+import { readFileSync } from 'node:fs';
 import { type IncomingMessage, request } from 'node:http';
+import { request as requestWithTls } from 'node:https';
 import { text } from 'node:stream/consumers';
+import type { ClientTls } from '../../../src/client/client.js';
 import { until } from '../base/until.js';
 import { type Lab, type LabProcess, servingIds } from './cluster.js';
 
@@ -15,14 +18,19 @@ export async function call<Answer>(
   path: string,
   body: object,
   timeoutMs = 10_000,
+  { tls, token }: { readonly tls?: ClientTls | undefined; readonly token?: string } = {},
 ): Promise<Answer> {
   // `fetch` would take more CPU than the server does.
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
-    const headers = { 'content-type': 'application/json' };
+    const headers = { 'content-type': 'application/json', ...(token && { authorization: token }) };
     const options = { method: 'POST', headers, signal: AbortSignal.timeout(timeoutMs) };
-    request(`http://${http}/v3/${path}`, options, resolve)
-      .on('error', reject)
-      .end(JSON.stringify(body));
+    const [ca, cert, key] = [tls?.ca, tls?.cert, tls?.key].map(
+      (file) => file && readFileSync(file),
+    );
+    const sent = tls
+      ? requestWithTls(`https://${http}/v3/${path}`, { ...options, ca, cert, key }, resolve)
+      : request(`http://${http}/v3/${path}`, options, resolve);
+    sent.on('error', reject).end(JSON.stringify(body));
   });
   const answer = await text(response);
   if (response.statusCode !== 200) throw new Error(answer);

@@ -89,6 +89,13 @@ export class Network {
     return this.#place(id).address;
   }
 
+  /** Gives this process a further address at the bridge, and returns it. */
+  async addOutside(host: number): Promise<string> {
+    const address = this.address(outside).replace(/\d+$/, String(host));
+    await ip('addr', 'add', `${address}/${bits}`, 'dev', this.#prefix);
+    return address;
+  }
+
   /** A command line that runs a command in the namespace of this process; the pid stays the same. */
   inside(id: string, argv: readonly string[]): readonly string[] {
     return ['ip', 'netns', 'exec', this.#namespace(id), ...argv];

@@ -1,3 +1,4 @@
+import { setTimeout as pause } from 'node:timers/promises';
 import { type KeychainClient, KeychainError } from '../../../src/client/client.js';
 import type { Transaction } from '../../../src/model/operations/transaction.js';
 import type { SeededRandom } from '../base/seeded-random.js';
@@ -5,7 +6,6 @@ import { checkRevisions, type Finding } from '../revisions/check.js';
 import { type ListedObject, noResult } from '../revisions/operation.js';
 import { stepResults } from '../revisions/record.js';
 import type { Lab } from './cluster.js';
-import { pause } from './faults.js';
 import { logOf, RevisionRecorder } from './revision-recorder.js';
 
 export interface RangesOptions {

@@ -1,0 +1,150 @@
+/* The table of faults. */
+import { killInTurn, places } from '../processes/kill-in-turn.js';
+import type { CheckName } from './checks.js';
+import { badLinks, positions } from './faults/bad-links.js';
+import { cutEndsOff, freezePairs } from './faults/connections.js';
+import { damage } from './faults/damage.js';
+import { endings, events, type Scene, sceneOf } from './faults/days.js';
+import { fillDisks } from './faults/full-disks.js';
+import { fullLoad } from './faults/full-load.js';
+import { changeMembership } from './faults/membership.js';
+import { mistakes } from './faults/mistakes.js';
+import { overload } from './faults/overload.js';
+import {
+  kill,
+  killLeader,
+  killToLast,
+  restartOften,
+  rollingRestart,
+  stall,
+  wait,
+} from './faults/processes.js';
+import { atRandom } from './faults/random.js';
+import {
+  delaySyncs,
+  type Goal,
+  losePackets,
+  type Sickness,
+  sicken,
+  stopOften,
+} from './faults/sick-server.js';
+import { changeTls, forge } from './faults/tls.js';
+import type { Pace } from './loads/requests.js';
+import type { ClusterPlan } from './run/plan.js';
+import type { Run } from './run/run.js';
+
+export interface Fault {
+  inject(run: Run, place: string): Promise<void>;
+  /** With `count` it needs servers. */
+  readonly needs?: ClusterPlan;
+  readonly checks?: readonly CheckName[];
+  /** It may ruin the cluster. The acknowledged writes are checked before it, and nothing after it. */
+  readonly isDestructive?: boolean;
+  /** The loads that `chaos` permits, the default first. Empty: the fault sends its own requests. Undefined: any, and none by default. */
+  readonly loads?: readonly string[];
+  readonly pace?: Pace;
+  /** Of the demo that `chaos` starts. By default three coordinators, three nodes and two proxies. */
+  readonly nodes?: number;
+  readonly proxies?: number;
+  readonly needsRoles?: boolean;
+  /** The servers that it may hit, the default first. */
+  readonly places?: readonly string[];
+  /** How often it is injected without --rounds. Undefined: always once. */
+  readonly rounds?: number;
+}
+
+export const placesInEtcd = ['follower', 'leader'];
+/** The loads whose requests may fail. */
+const tolerant = ['mixed', 'ranges', 'locks', 'clients'] as const;
+const usual = ['steady', ...tolerant] as const;
+const brisk = { reads: 500, writes: 100 };
+/** Where no process is killed, a slow detection costs nothing. */
+const calm = ['--detection-ms=3000', '--read-lease-ms=1000', '--election-ms=1000'];
+
+const faults: Readonly<Record<string, Fault>> = {
+  random: { inject: atRandom, loads: tolerant, nodes: 5 },
+  kill: { inject: kill, loads: usual, pace: brisk, nodes: 5, places, rounds: 3 },
+  'in-turn': { inject: (run) => killInTurn(run.lab, run), loads: usual, rounds: 1 },
+  'to-last': { inject: killToLast, loads: usual, pace: brisk, nodes: 5, needsRoles: true },
+  leader: { inject: killLeader, loads: usual, rounds: 5 },
+  stall: { inject: stall, loads: usual, pace: brisk, nodes: 5, rounds: 3, checks: ['no-eviction'] },
+  restart: { inject: rollingRestart, loads: ['http', ...usual], nodes: 5, rounds: 1 },
+  membership: {
+    inject: changeMembership,
+    loads: ['steady', 'clients'],
+    pace: { reads: 200, writes: 60, timeoutMs: 20_000 },
+    needsRoles: true,
+  },
+  freeze: {
+    inject: freezePairs,
+    loads: ['steady'],
+    pace: { reads: 100, writes: 50, timeoutMs: 4_000 },
+    proxies: 1,
+  },
+  cut: {
+    inject: cutEndsOff,
+    loads: ['steady'],
+    pace: { reads: 100, writes: 50, timeoutMs: 30_000 },
+    proxies: 1,
+    needsRoles: true,
+    needs: { hasNetwork: true },
+  },
+  tls: { inject: changeTls, loads: ['steady'], needs: { count: 3, flags: calm } },
+  forged: { inject: forge, loads: [], needs: { count: 3, flags: calm, isSecure: true } },
+  'forged-plain': {
+    inject: forge,
+    loads: [],
+    needs: { count: 3, flags: calm },
+    isDestructive: true,
+  },
+  overload: { inject: overload, loads: [], proxies: 1, needsRoles: true },
+  'full-load': { inject: fullLoad, loads: [], needs: { count: 3 }, checks: ['no-eviction'] },
+  'slow-sync': sick(delaySyncs(500)),
+  'very-slow-sync': sick(delaySyncs(6_000)),
+  'hung-disk': sick(delaySyncs(50_000), 'available'),
+  pauses: sick(stopOften({ stoppedMs: 2_000, runningMs: 3_000 })),
+  starved: sick(stopOften({ stoppedMs: 95, runningMs: 5 })),
+  'lossy-link': sick(losePackets),
+  none: { inject: wait, checks: ['no-eviction'] },
+  'restart-often': { inject: restartOften, needs: { count: 3 } },
+  damage: { inject: damage, needs: { count: 3 } },
+  'full-disks': {
+    inject: fillDisks,
+    needs: { count: 3, diskMiB: 150, flags: ['--compare-interval=5s'] },
+  },
+  ...ofDays({ ...events, ...mistakes, ...endings }),
+  ...ofDays(badLinks, { places: positions }),
+};
+
+function sick(sickness: Sickness, goal: Goal = 'fast'): Fault {
+  return {
+    inject: (run, place) => sicken(run, place, sickness, goal),
+    loads: [],
+    needs: { count: 3, isRelayed: sickness === losePackets },
+    places: ['middle', ...placesInEtcd],
+  };
+}
+
+function ofDays(
+  rows: Readonly<Record<string, (scene: Scene, place: string) => Promise<void>>>,
+  more: Partial<Fault> = {},
+): Record<string, Fault> {
+  const needs = { count: 3, hasNetwork: true };
+  return Object.fromEntries(
+    Object.entries(rows).map(([name, event]): [string, Fault] => [
+      name,
+      { inject: async (run, place) => event(await sceneOf(run), place), needs, ...more },
+    ]),
+  );
+}
+
+/** @param text NAME or NAME@PLACE */
+export function faultNamed(text: string): Fault & { readonly place: string } {
+  const [name = '', given] = text.split('@');
+  const fault = faults[name];
+  if (fault === undefined) throw new Error(`the faults are ${Object.keys(faults).join(', ')}`);
+  const known = [...new Set(fault.places && [...fault.places, ...places])];
+  if (given !== undefined && !known.includes(given))
+    throw new Error(`the places of ${name} are: ${known.join(', ') || 'none'}`);
+  return { ...fault, place: given ?? known[0] ?? '' };
+}

@@ -1,0 +1,83 @@
+/* Starts the cluster of a run. */
+import { execFileSync } from 'node:child_process';
+import { mkdirSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { prepareLevelStore } from '../../../../src/log/engine/level-files.js';
+import { withMemoryCap } from '../../../bench/cgroups.js';
+import { addReplicas } from '../../../bench/cluster.js';
+import { Lab, type NewServer } from '../../processes/cluster.js';
+import { idsOf, namespacedLab } from '../../processes/namespaced.js';
+import { Network } from '../../processes/network.js';
+import type { ClusterPlan } from './plan.js';
+
+export interface Cluster {
+  readonly lab: Lab;
+  readonly network: Network | undefined;
+}
+
+/** Registers work for the end of the run. The newest runs first. */
+export type Defer = (cleanup: () => unknown) => void;
+
+/** Resolves when the cluster serves. */
+export async function startCluster(plan: ClusterPlan, dir: string, defer: Defer): Promise<Cluster> {
+  const { demo, from, count = 3, replicas = 0 } = plan;
+  const ids = demo ? idsOf(demo) : Array.from({ length: count }, (_, at) => `s${at + 1}`);
+  const network = plan.hasNetwork ? await Network.open(ids) : undefined;
+  defer(() => network?.close());
+  if (demo !== undefined) {
+    const lab = network
+      ? namespacedLab(network, demo, dir)
+      : await Lab.start({ ...demo, dataDir: dir, ...(from && { from }) });
+    defer(() => lab.stop());
+    if (network) for (const id of ids) lab.start(id);
+    await lab.serving(lab.of('node').map(({ id }) => id));
+    return { lab, network };
+  }
+  const isOurs = plan.product !== 'etcd';
+  for (const id of ids) await prepareDisk(plan, join(dir, id), defer);
+  const lab = await Lab.plan({
+    ...plan,
+    ids,
+    dir,
+    flags: isOurs ? [...(plan.flags ?? []), ...(network ? ['--insecure'] : [])] : [],
+    // A run starts dozens of processes. docs/deploy.md advises the two arenas.
+    env: { NODE_COMPILE_CACHE: join(tmpdir(), 'node-compile-cache'), MALLOC_ARENA_MAX: '2' },
+    placeOf: (id) => placeOf(id, plan, network),
+  });
+  defer(() => lab.stop());
+  await lab.launch();
+  // etcd has no read replicas.
+  if (isOurs) await addReplicas(lab, replicas);
+  return { lab, network };
+}
+
+function placeOf(id: string, { memoryMiB }: ClusterPlan, network?: Network): NewServer {
+  // The cap comes first: `ip netns exec` mounts a /sys without the cgroups.
+  const cap = memoryMiB === undefined ? [] : withMemoryCap(memoryMiB * 2 ** 20);
+  if (network === undefined) return { wrapper: cap };
+  const host = network.address(id);
+  return {
+    grpc: `${host}:7400`,
+    peer: `${host}:7100`,
+    wrapper: [...cap, ...network.inside(id, [])],
+  };
+}
+
+async function prepareDisk(plan: ClusterPlan, dataDir: string, defer: Defer): Promise<void> {
+  if (plan.diskMiB !== undefined) {
+    mkdirSync(dataDir);
+    execFileSync('mount', [
+      '-t',
+      'tmpfs',
+      '-o',
+      `size=${plan.diskMiB}m,mode=700`,
+      'tmpfs',
+      dataDir,
+    ]);
+    defer(() => execFileSync('umount', [dataDir]));
+  }
+  // Only the node: a server takes a coordinator's directory for a sign that it has run before.
+  if (plan.isLevelDb && plan.product !== 'etcd')
+    await prepareLevelStore(join(dataDir, 'node', 'store'));
+}
