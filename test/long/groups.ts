@@ -48,6 +48,7 @@ export const groups: Readonly<Record<string, Group>> = {
       'work',
     ],
   },
+  lab: { paths: ['tools/lab/runner'], files: ['lost-write'] },
   storage: {
     paths: [
       'src/log/',

@@ -1,143 +1,46 @@
 /*
  * Puts one defect after the other into a copy of the build and prints a table of the checks that notice it:
  * node dist/tools/lab/mutants.js [--only TEXT] [--rooms A,B] [--seeds N] [--seconds S] [--states N] [--jobs J]
- * [--quick].
+ * [--quick] [--slice SECONDS [--until SECONDS] [--limit SECONDS]].
  * Each defect is type-checked, run through the example-based tests of its room, hunted by search and simulator, and
  * hunted once more with the rooms' own assertions off. With --quick the first check that notices a defect is enough,
  * and the check that noticed it last time goes first (mutants/catchers.tsv, which such a run rewrites).
+ * --slice is a quick run of as many defects as begin within that time (mutants/slice.ts), and rewrites nothing. It reads the changed
+ * paths from the standard input. A defect gets --limit seconds, and none goes on after --until (since 1970).
  * Exit code 1 if a defect is not caught, or has a type error.
  */
-import { execFileSync, spawn } from 'node:child_process';
-import {
-  cpSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
-import { tmpdir } from 'node:os';
+import { spawn } from 'node:child_process';
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import ts from 'typescript';
+import { build, compile, patched, root, Types } from './mutants/builds.js';
 import { assertionsOff, mutants, redundant } from './mutants/defects/all.js';
 import type { Mutant } from './mutants/defects/mutant.js';
 import { streams } from './mutants/defects/serving.js';
 import type { Catch } from './mutants/hunt.js';
+import { runSlice, type Verdict } from './mutants/slice.js';
 
 const { values } = parseArgs({
   options: {
     only: { type: 'string' },
     rooms: { type: 'string' },
     seeds: { type: 'string', default: '300' },
-    seconds: { type: 'string', default: '60' },
+    seconds: { type: 'string' },
     states: { type: 'string', default: '20000' },
     jobs: { type: 'string', default: '2' },
     quick: { type: 'boolean', default: false },
+    slice: { type: 'string' },
+    until: { type: 'string', default: 'Infinity' },
+    limit: { type: 'string', default: '600' },
   },
 });
-const root = fileURLToPath(new URL('../../..', import.meta.url));
+const isSlice = values.slice !== undefined;
+values.quick ||= isSlice;
+/** A slice may run on a slow machine, where it must not miss what the full command catches. */
+const slowness = isSlice ? 4 : 1;
+/** By copy of the build: ends the checks that run in it. */
+const signals = new Map<string, AbortSignal>();
 const print = (line: string): boolean => process.stdout.write(`${line}\n`);
-
-/** Type-checks the sources as a mutant changes them; names that the mutant leaves unused are no fault. */
-class Types {
-  readonly #service: ts.LanguageService;
-  readonly #texts = new Map<string, { readonly text: string; readonly version: number }>();
-  readonly options: ts.CompilerOptions;
-  #version = 1;
-
-  constructor() {
-    const path = join(root, 'tsconfig.json');
-    const read = ts.readConfigFile(path, ts.sys.readFile);
-    const parsed = ts.parseJsonConfigFileContent(read.config, ts.sys, root);
-    this.options = { ...parsed.options, noUnusedLocals: false, noUnusedParameters: false };
-    const sources = parsed.fileNames.filter((file) => file.startsWith(join(root, 'src/')));
-    const host: ts.LanguageServiceHost = {
-      getCompilationSettings: () => this.options,
-      getScriptFileNames: () => sources,
-      getScriptVersion: (file) => String(this.#texts.get(file)?.version ?? 0),
-      getScriptSnapshot: (file) => {
-        const text = this.#texts.get(file)?.text ?? ts.sys.readFile(file);
-        return text === undefined ? undefined : ts.ScriptSnapshot.fromString(text);
-      },
-      getCurrentDirectory: () => root,
-      getDefaultLibFileName: ts.getDefaultLibFilePath,
-      fileExists: ts.sys.fileExists,
-      readFile: ts.sys.readFile,
-      readDirectory: ts.sys.readDirectory,
-      directoryExists: ts.sys.directoryExists,
-    };
-    this.#service = ts.createLanguageService(host);
-  }
-
-  /** The first type error in these texts, or ''. */
-  faults(texts: ReadonlyMap<string, string>): string {
-    this.#version += 1;
-    for (const [file, text] of texts) this.#texts.set(file, { text, version: this.#version });
-    const found = [...texts.keys()].flatMap((file) => [
-      ...this.#service.getSyntacticDiagnostics(file),
-      ...this.#service.getSemanticDiagnostics(file),
-    ]);
-    for (const file of texts.keys()) {
-      this.#version += 1;
-      this.#texts.set(file, { text: readFileSync(file, 'utf8'), version: this.#version });
-    }
-    const [first] = found;
-    return first === undefined ? '' : ts.flattenDiagnosticMessageText(first.messageText, ' ');
-  }
-}
-
-/** The sources that a mutant changes, by path. */
-function patched({ name, edits }: Mutant): ReadonlyMap<string, string> {
-  const texts = new Map<string, string>();
-  for (const { file, find, put } of edits) {
-    const path = join(root, 'src', file);
-    const text = texts.get(path) ?? readFileSync(path, 'utf8');
-    const parts = text.split(find);
-    if (parts.length !== 2) throw new Error(`${name}: found ${parts.length - 1} times in ${file}`);
-    texts.set(path, parts.join(put));
-  }
-  return texts;
-}
-
-/** The copies of all defects are hard links to this one. */
-const pristine = mkdtempSync(join(tmpdir(), 'mutants-'));
-process.once('exit', () => rmSync(pristine, { recursive: true }));
-/** A test reads the source maps of the bundle. */
-const filter = (file: string): boolean =>
-  file.includes('/dist/program/') || !/\.(map|d\.ts)$/.test(file);
-cpSync(join(root, 'dist'), join(pristine, 'dist'), { recursive: true, filter });
-
-/** A copy of the build with a defect. */
-function build(texts: ReadonlyMap<string, string>, options: ts.CompilerOptions): string {
-  const dir = mkdtempSync(join(tmpdir(), 'mutant-'));
-  execFileSync('cp', ['-al', join(pristine, 'dist'), dir]);
-  for (const name of ['node_modules', 'package.json', 'src', 'test', 'docs', 'proto']) {
-    symlinkSync(join(root, name), join(dir, name));
-  }
-  compile(dir, texts, options);
-  return dir;
-}
-
-/** Puts changed sources into a copy of the build. */
-function compile(
-  dir: string,
-  texts: ReadonlyMap<string, string>,
-  options: ts.CompilerOptions,
-): void {
-  for (const [path, text] of texts) {
-    const { outputText } = ts.transpileModule(text, {
-      // The file is an ES module, wherever it lies.
-      compilerOptions: { ...options, module: ts.ModuleKind.ESNext },
-      fileName: path,
-    });
-    const below = path.slice(join(root, 'src').length + 1).replace(/\.ts$/, '.js');
-    rmSync(join(dir, 'dist/src', below));
-    writeFileSync(join(dir, 'dist/src', below), outputText);
-  }
-}
 
 function run(
   dir: string,
@@ -145,12 +48,16 @@ function run(
   milliseconds: number,
   env: Readonly<Record<string, string>> = {},
 ): Promise<{ readonly code: number | null; readonly output: string; readonly late: boolean }> {
-  return new Promise((resolve) => {
+  const signal = signals.get(dir);
+  signal?.throwIfAborted();
+  return new Promise((resolve, reject) => {
     const child = spawn(process.execPath, args, {
       cwd: dir,
-      env: { ...process.env, TAP_TIMEOUT: '120', KEYCHAINDB_BUNDLE: 'off', ...env },
+      env: { ...process.env, TAP_TIMEOUT: '900', KEYCHAINDB_BUNDLE: 'off', ...env },
       stdio: ['ignore', 'pipe', 'inherit'],
-    });
+      signal,
+      killSignal: 'SIGKILL',
+    }).on('error', reject);
     let output = '';
     child.stdout.on('data', (chunk: Buffer) => {
       output += chunk.toString();
@@ -183,7 +90,8 @@ const cleanRuns = new Map<string, ReturnType<typeof run>>();
 
 /** A test that fails in a copy without any defect would seem to catch all of them. */
 async function refuseBroken(file: string): Promise<void> {
-  const clean = cleanRuns.get(file) ?? run(cleanBuild, [join('dist/test', file)], 120_000);
+  const clean =
+    cleanRuns.get(file) ?? run(cleanBuild, [join('dist/test', file)], slowness * 120_000);
   cleanRuns.set(file, clean);
   if ((await clean).code !== 0) throw new Error(`${file} fails without a defect`);
 }
@@ -221,7 +129,7 @@ async function failingTest(
 ): Promise<string> {
   for (const file of files) {
     const began = performance.now();
-    const { code, output, late } = await run(dir, [join('dist/test', file)], 60_000, {
+    const { code, output, late } = await run(dir, [join('dist/test', file)], slowness * 60_000, {
       TAP_BAIL: '1',
     });
     if (code === 0) durations.set(file, performance.now() - began);
@@ -258,7 +166,7 @@ async function firstCatch(dir: string, mutant: Mutant): Promise<Pick<Row, 'test'
   const tried = known.length > 0 ? first.length : 2;
   let test = await failingTest(dir, mutant, files.slice(0, tried));
   if (test === '' && mutant.edits[0]?.file.startsWith('chain/protocol/')) {
-    const on = await hunt(dir, mutant, {}, { ...values, seeds: '0', states: '500' });
+    const on = await hunt(dir, mutant, {}, { seeds: '0', states: '500' });
     if (isCaught(on)) return { test, on };
   }
   if (!known.includes('hunt')) test ||= await failingTest(dir, mutant, files.slice(tried));
@@ -276,8 +184,9 @@ async function hunt(
   dir: string,
   mutant: Mutant,
   env: Readonly<Record<string, string>>,
-  { seeds, seconds, states } = values,
+  { seeds, states }: Record<'seeds' | 'states', string> = values,
 ): Promise<Hunted> {
+  const seconds = values.seconds ?? String(slowness * 60);
   const room = roomOf(mutant);
   // Scripts, walks and the search run before the seeds, and take minutes on a busy machine: a process that takes longer hangs.
   const limit = (Number(seconds) + 600) * 1_000;
@@ -351,10 +260,11 @@ const chosen = mutants.filter(
 );
 const rows: (Row | undefined)[] = chosen.map(() => undefined);
 
-async function work(index: number, mutant: Mutant): Promise<void> {
+async function rowOf(mutant: Mutant, signal?: AbortSignal): Promise<Row> {
   const texts = patched(mutant);
   const fault = types.faults(texts);
   const dir = build(texts, types.options);
+  if (signal) signals.set(dir, signal);
   try {
     const { test: own, on } = values.quick
       ? await firstCatch(dir, mutant)
@@ -362,21 +272,41 @@ async function work(index: number, mutant: Mutant): Promise<void> {
     const test = own || (isCaught(on) ? '' : await failingTest(dir, mutant, otherTestsOf(mutant)));
     if (!values.quick) compile(dir, patched(assertionsOff), types.options);
     const off = values.quick ? {} : await hunt(dir, mutant, { HUNT_ONCE: '1' });
-    const row = { mutant, types: fault, test, on, off };
-    rows[index] = row;
-    if (values.quick) noteCatcher(row);
-    // A run of all defects takes an hour and more: print each row at once, so that an aborted run leaves its findings.
-    process.stderr.write(`${lineOf(row)}\n`);
+    return { mutant, types: fault, test, on, off };
   } finally {
-    rmSync(dir, { recursive: true, force: true });
+    rmSync(dir, { recursive: true, force: true, maxRetries: 5 });
   }
 }
 
+async function verdictOf(mutant: Mutant, signal: AbortSignal): Promise<Verdict> {
+  const { types: fault, test, on } = await rowOf(mutant, signal);
+  if (fault !== '') return { isCaught: false, how: `type error: ${fault}` };
+  return { isCaught: test !== '' || isCaught(on), how: test || said(on) };
+}
+
+if (isSlice) {
+  const isGreen = await runSlice(chosen, verdictOf, {
+    changed: process.stdin.isTTY ? [] : readFileSync(0, 'utf8').split('\n'),
+    catchers,
+    day: Math.floor(Date.now() / 86_400_000),
+    sliceMs: 1_000 * Number(values.slice),
+    limitMs: 1_000 * Number(values.limit),
+    deadline: 1_000 * Number(values.until),
+    jobs: Number(values.jobs),
+    print,
+  });
+  process.exit(isGreen ? 0 : 1);
+}
 const waiting = [...chosen.entries()];
 await Promise.all(
   Array.from({ length: Number(values.jobs) }, async () => {
-    for (let next = waiting.shift(); next !== undefined; next = waiting.shift())
-      await work(...next);
+    for (let next = waiting.shift(); next !== undefined; next = waiting.shift()) {
+      const row = await rowOf(next[1]);
+      rows[next[0]] = row;
+      if (values.quick) noteCatcher(row);
+      // A run of all defects takes an hour and more: print each row at once, so that an aborted run leaves its findings.
+      process.stderr.write(`${lineOf(row)}\n`);
+    }
   }),
 );
 const done = rows.filter((row) => row !== undefined);

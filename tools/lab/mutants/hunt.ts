@@ -140,7 +140,7 @@ let found: Catch = {};
 // The search runs the cores of the chain and of the coordinator only.
 const waysOf: Readonly<Record<string, readonly (() => Catch | Promise<Catch>)[]>> = {
   streams: [byStreams],
-  etcd: [bySituations],
+  api: [bySituations],
   server: [bySpace, bySituations],
   raft: [byScripts, byWalks],
   chain: [bySearch],
