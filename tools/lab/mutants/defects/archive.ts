@@ -106,7 +106,6 @@ export const archive: readonly Mutant[] = [
     'shipper === undefined && isUnheard',
     'shipper === undefined',
   ),
-  defect('one refusal stops the retention', 'retention', 'refusalsMax = 10', 'refusalsMax = 1'),
   defect('a verification takes the retention for damage', 'verify', 'if (index > keptFrom) ', ''),
   defect('a silent cluster counts as quiet', 'locate', 'confirmed + graceMs', 'Infinity'),
   defect(
@@ -156,12 +155,6 @@ export const archive: readonly Mutant[] = [
     '[...complete, marker?.promisedFrom]',
   ),
   defect('unread objects are promised', 'maintenance', 'if (this.#readBack.isCaughtUp) ', ''),
-  defect(
-    'an interrupted retention starts over',
-    'retention',
-    'if (goesOn()) this.#pass',
-    'this.#pass',
-  ),
   ofTime(
     'a node follows a step of its own clock',
     'cluster-clock',

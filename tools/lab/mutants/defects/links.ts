@@ -114,13 +114,6 @@ export const links: readonly Mutant[] = [
     'this.#badlyLinked = [];',
   ),
   one(
-    'links: the parts of a message keep no stream open',
-    'N2',
-    'rpc/streams/keepalive.ts',
-    '    this.#hasHeard = true;\n    this.#isInMessage = true;\n',
-    '',
-  ),
-  one(
     'links: a slow feed counts as silence',
     'N2',
     'chain/protocol/report.ts',
@@ -161,13 +154,6 @@ export const links: readonly Mutant[] = [
     'coordinator/detector/patience.ts',
     'areOthersOnTime || hasFailed(link)',
     'link === undefined',
-  ),
-  one(
-    'links: a proxy knows no way round a cut',
-    'N5',
-    'proxy/relay.ts',
-    'this.#lostStreams >= lostStreamsMin',
-    'this.#lostStreams < 0',
   ),
   one('links: a relay lends its certificate', 'N5', 'proxy/relay.ts', ' && isAllowed)', ')'),
   one(

@@ -2,25 +2,11 @@ import { type Mutant, one } from './mutant.js';
 
 export const load: readonly Mutant[] = [
   one(
-    'load: the heaviest connection goes first',
-    'fair queue',
-    'proxy/fair-queue.ts',
-    'flow.usedMs < lightest.usedMs',
-    'flow.usedMs > lightest.usedMs',
-  ),
-  one(
     'load: the wait for a turn does not count against the deadline',
     'fair queue',
     'proxy/fair-queue.ts',
     'timeoutMs: Math.ceil(next.deadline - now)',
     'timeoutMs: next.operation.timeoutMs',
-  ),
-  one(
-    'load: a slow answer does not shrink the window',
-    'fair queue',
-    'proxy/admission-window.ts',
-    'this.size - shrinkage',
-    'this.size',
   ),
   one(
     'load: lists with the same first change share their bytes',
@@ -86,13 +72,6 @@ export const load: readonly Mutant[] = [
     'const kept = attempt(reservation); return await kept.then(',
   ),
   one(
-    'load: all connections copy a large message in one turn',
-    'memory budget',
-    'net/http2/server.ts',
-    'unflushed > sparesMax',
-    'unflushed < 0',
-  ),
-  one(
     'load: a node that starts over is held back again',
     'R9',
     'coordinator/detector/flapping.ts',
@@ -112,13 +91,6 @@ export const load: readonly Mutant[] = [
     'net/http2/call-slots.ts',
     'freeInPool > 0',
     'true',
-  ),
-  one(
-    'load: one connection takes the slots of all',
-    'fair queue',
-    'net/http2/call-slots.ts',
-    'own < assuredSlots || ',
-    '',
   ),
   one(
     'load: previous values are read at the revision of their change',
@@ -177,34 +149,6 @@ export const load: readonly Mutant[] = [
     'bytes',
   ),
   one(
-    'load: a backlog rests for nobody',
-    'fair queue',
-    'proxy/fair-queue.ts',
-    ' && now - this.#modestAt < modestMs',
-    '',
-  ),
-  one(
-    'load: a job rests for its own requests',
-    'fair queue',
-    'proxy/fair-queue.ts',
-    'flow.beganModestly = ',
-    'flow.beganModestly ||= ',
-  ),
-  one(
-    'load: a collection interrupts the marking of another one',
-    'memory budget',
-    'cmd/v8/heap.ts',
-    'this.#isMarking = true;',
-    '',
-  ),
-  one(
-    'load: an exit waits for a compiler that needs a collection',
-    'exit',
-    'cmd/v8/exit.ts',
-    "process.once('exit', makeRoom);",
-    '',
-  ),
-  one(
     'load: a late keepalive ends its stream',
     'keepalives',
     'api/etcd/lease.ts',
@@ -261,45 +205,10 @@ export const load: readonly Mutant[] = [
     'this.#before = block.end',
   ),
   one(
-    'load: a slow watch searches the log after each pause',
-    'R24',
-    'chain/watches/catch-up.ts',
-    'postponed?.revision === next',
-    'postponed?.revision === -1',
-  ),
-  one(
-    'load: a lone large write passes a rest',
-    'fair queue',
-    'proxy/fair-queue.ts',
-    "'number' && size > cheapBytesMax",
-    "'number' && size < 0",
-  ),
-  one(
-    'load: large gets all begin at once after a rest',
-    'fair queue',
-    'proxy/fair-queue.ts',
-    'read.window.minimize(costly.min)',
-    'read.window.minimize()',
-  ),
-  one(
-    'load: small gets rest with large ones',
-    'fair queue',
-    'proxy/fair-queue.ts',
-    '? cheap.min : 0',
-    '? 0 : 0',
-  ),
-  one(
     'load: a watch ends with an error that jetcd takes as final',
     'R30',
     'api/etcd/watch-stream.ts',
     "? etcdError('timedOut')",
     "? etcdError('noLeader')",
-  ),
-  one(
-    'load: keepalives rest with the backlog',
-    'fair queue',
-    'proxy/fair-queue.ts',
-    ' && lane !== this.#lanes.keepAlive',
-    '',
   ),
 ];

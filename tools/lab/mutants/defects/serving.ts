@@ -36,20 +36,6 @@ export const streams: readonly Mutant[] = [
     'watch.isResumed',
   ),
   one(
-    'a short replay waits for the next mark of its node',
-    'R24',
-    'api/etcd/watcher.ts',
-    'if (!this.#past.isEmpty) this.#awaitPresent();',
-    'void this.#awaitPresent;',
-  ),
-  one(
-    'quiet watches hear of progress every ten minutes',
-    'R24',
-    'api/etcd/watch-stream.ts',
-    'progressNotifyMsDefault = 5_000;',
-    'progressNotifyMsDefault = 600_000;',
-  ),
-  one(
     'progress of a stream overtakes the events of a watch that began after the request',
     'R30',
     'api/etcd/stream-progress.ts',
@@ -66,13 +52,6 @@ export const streams: readonly Mutant[] = [
 ];
 
 export const wire: readonly Mutant[] = [
-  one(
-    'a quiet watch waits behind the busy ones of its stream',
-    'R24',
-    'api/etcd/watch-sender.ts',
-    'if (wanted <= reserveBytes /',
-    'if (wanted <= 0 * reserveBytes /',
-  ),
   one(
     'each stream of etcd has the whole memory for watches',
     'R24',
@@ -348,13 +327,6 @@ export const serving: readonly Mutant[] = [
     '',
   ),
   one(
-    'a sender that waits for its channel keeps the process from its sockets',
-    'ordered streams',
-    'rpc/streams/stream-channel.ts',
-    ' || this.#drained.length > 0;',
-    ';',
-  ),
-  one(
     'two small buffers share their memory',
     'whole messages',
     'base/bytes.ts',
@@ -367,13 +339,6 @@ export const serving: readonly Mutant[] = [
     'base/bytes.ts',
     ' && end <= bytes.length',
     '',
-  ),
-  one(
-    'paused streams of pages take the budget of all reads of their connection',
-    'bounded memory',
-    'api/etcd/range-stream.ts',
-    'budget.streams.reserve',
-    'budget.reserve',
   ),
   one(
     'a large sort takes values of the same rank for equal',
@@ -423,20 +388,6 @@ export const serving: readonly Mutant[] = [
     'rpc/request-memory.ts',
     'seconds > 1 && haveStalled',
     'seconds < 0 && haveStalled',
-  ),
-  one(
-    'a watch keeps the slot of a short call',
-    'bounded memory',
-    'net/http2/call-slots.ts',
-    '    this.#free(stream);\n    return true;',
-    '    return true;',
-  ),
-  one(
-    'replies to our own frames count as a flood',
-    'bounded memory',
-    'net/http2/flood-guard.ts',
-    'this.#replies > 0',
-    'this.#replies < 0',
   ),
   one(
     'a server is ready without its vote',

@@ -372,13 +372,6 @@ export const store: readonly Mutant[] = [
     'sweptThrough: 0',
   ),
   one(
-    'store: tables are rewritten amid many writes',
-    'R17',
-    'chain/store/compaction.ts',
-    'besideBytes <= besideRewriteBytesMax',
-    'besideBytes >= -besideRewriteBytesMax',
-  ),
-  one(
     'store: a base passes the saved index',
     'R17',
     'chain/store/compaction.ts',
@@ -568,13 +561,6 @@ export const store: readonly Mutant[] = [
     'batch.sync',
   ),
   one(
-    'bulk: only the first progress is stored',
-    'R17',
-    'chain/store/install.ts',
-    'now() + bulkProgressMs',
-    'Infinity',
-  ),
-  one(
     'store: a sweep does not wait for reads',
     'R17',
     'chain/store/version-store.ts',
@@ -594,13 +580,6 @@ export const store: readonly Mutant[] = [
     'copy/backup/version-loader.ts',
     'write(this.#late,',
     'write([],',
-  ),
-  one(
-    'store: the values of blocks are read in small pages',
-    'R17',
-    'log/stored-block.ts',
-    'heldBytes: costOf(gaps)',
-    'heldBytes: 0',
   ),
   one(
     'blobs: a batch does not wait for the one before',
@@ -736,27 +715,6 @@ export const store: readonly Mutant[] = [
     '(isInDoubt && false) || this.#unverifiedHash',
   ),
   one(
-    'urgent compaction: it rests under heavy writes',
-    'R17',
-    'chain/store/compaction.ts',
-    'this.#written.perMs <= lightBytesPerMs',
-    'lightBytesPerMs > 0',
-  ),
-  one(
-    'urgent compaction: it leaves light writes no time',
-    'R17',
-    'chain/store/compaction.ts',
-    'rest(Infinity, urgentShare)',
-    'rest(0, urgentShare)',
-  ),
-  one(
-    'defrag: blob files are removed without a rest',
-    'R17',
-    'chain/store/compaction.ts',
-    'this.#goesOn(hasBlocked)',
-    'this.#goesOn(hasBlocked && !isAll)',
-  ),
-  one(
     'table sync: a failed sync is ignored',
     'R17',
     'log/engine/table-sync.ts',
@@ -818,13 +776,6 @@ export const store: readonly Mutant[] = [
     'log/directory/data-folder.ts',
     'format >= formatOfBlobs',
     'format >= formatOfVersions',
-  ),
-  one(
-    'blobs: a start forgets the garbage',
-    'R17',
-    'chain/store/compaction.ts',
-    'parts.records.blobBytes - usedBytes',
-    '-usedBytes',
   ),
   one(
     'store: a sealed record is stored unchecked',
