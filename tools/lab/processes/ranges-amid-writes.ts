@@ -28,6 +28,7 @@ export interface RangesReport {
   readonly unbalanced: number;
 }
 
+const allKeys = 'ranges/';
 const keysOfTxn = 128;
 const loadersOfSize = 8;
 const writersOfSize = 2;
@@ -179,14 +180,14 @@ export class RangesAmidWrites {
       pages: [...this.#recorder.pages.values()].reduce((sum, count) => sum + count, 0),
       failedRanges: this.#failedRanges,
       answeredWrites: this.#answeredWrites,
-      findings: checkRevisions(operations, log),
+      findings: checkRevisions(operations, log, allKeys),
       unbalanced: this.#unbalanced,
     };
   }
 }
 
 const readerOf = (size: number): string => `reader-${size}`;
-const prefixOf = (size: number): string => `ranges/${size}/`;
+const prefixOf = (size: number): string => `${allKeys}${size}/`;
 
 function keyOf(size: number, place: number): string {
   return `${prefixOf(size)}${String(place).padStart(6, '0')}`;

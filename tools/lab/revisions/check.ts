@@ -32,12 +32,14 @@ export interface Finding {
 /**
  * Compares every answer with the state at its revision. The answers name their revisions, so the order of all writes is known, and no
  * search is needed. The log is the witness of writes with an unknown outcome; it begins with the first entry of the chain.
+ * @param prefix of the keys that no other client changes
  */
 export function checkRevisions(
   operations: readonly RevisionOperation[],
   log: readonly LogEntry[],
+  prefix = '',
 ): readonly Finding[] {
-  return new RevisionChecker(operations, log).findings;
+  return new RevisionChecker(operations, log, prefix).findings;
 }
 
 /** Throws the first finding, for callers that stop at it. */
@@ -61,12 +63,15 @@ class RevisionChecker {
   /** Revisions of unanswered writes, from the log. */
   readonly #found = new Map<WriteOperation, number>();
 
-  constructor(operations: readonly RevisionOperation[], log: readonly LogEntry[]) {
+  constructor(operations: readonly RevisionOperation[], log: readonly LogEntry[], prefix: string) {
     this.#states = new States(log);
     this.#checkLog(log);
     const writes = operations.filter((operation) => operation.verb === 'write');
     for (const write of writes) if (write.answer !== undefined) this.#answered(write);
-    this.#explainOthers(writes.filter(({ answer }) => answer === undefined));
+    this.#explainOthers(
+      writes.filter(({ answer }) => answer === undefined),
+      prefix,
+    );
     for (const operation of operations) {
       if (operation.verb === 'range') this.#page(operation);
       if (operation.verb === 'get' && operation.revision !== undefined) this.#past(operation);
@@ -169,11 +174,12 @@ class RevisionChecker {
   }
 
   /** Each other change of the data is that of a write with an unknown outcome, which ran once. */
-  #explainOthers(unknown: readonly WriteOperation[]): void {
+  #explainOthers(unknown: readonly WriteOperation[], prefix: string): void {
     const left = new Set(unknown.toSorted((a, b) => a.start - b.start));
     for (const [revision, entry] of this.#states.changes) {
       // The end of a lease changes keys, too.
       if (this.#writers.has(revision) || entry.lease !== undefined) continue;
+      if (entry.writes.some(({ key }) => !key.startsWith(prefix))) continue;
       const writer = [...left].find((write) => this.#madeBy(write, revision) !== undefined);
       if (writer === undefined) {
         const writes = JSON.stringify(entry.writes);

@@ -24,8 +24,9 @@ const graceMs = 15_000;
 const sampleMs = 20_000;
 const promptPercentMin = 99;
 
-/** The requests of a sample: milliseconds between two, the size of a value (that of a pod), and the time in which one is prompt. */
-const sampling = { paceMs: 50, bytes: 3_000, promptMs: 1_000 };
+/** A value has the size of a pod. */
+const pace = { everyMs: 50, bytes: 3_000, hasReads: true };
+const promptMs = 1_000;
 
 export const positions = ['head', 'middle', 'tail', 'leader'] as const;
 
@@ -97,24 +98,6 @@ export const badLinks = Object.fromEntries(
     ]),
 );
 
-/** Sends writes and reads to these servers in turn, and returns the percentage of prompt ones. A slow answer delays no request. */
-async function sample(
-  { witness }: Run,
-  ids: readonly string[],
-  durationMs: number,
-): Promise<number> {
-  const isPrompt = async (_: unknown, at: number): Promise<boolean> => {
-    await setTimeout(at * sampling.paceMs);
-    const [id = '', began] = [ids[(at >> 1) % ids.length], performance.now()] as const;
-    return (at % 2 === 0 ? witness.put(id, sampling) : witness.getNewest(id)).then(
-      () => performance.now() - began <= sampling.promptMs,
-      () => false,
-    );
-  };
-  const answers = await Promise.all(Array.from({ length: durationMs / sampling.paceMs }, isPrompt));
-  return (100 * answers.filter(Boolean).length) / answers.length;
-}
-
 async function serverAt({ lab }: Run, position: string): Promise<string> {
   const ids = (await membersOf(lab)).map(({ id }) => id);
   const [head = ''] = ids;
@@ -129,13 +112,14 @@ async function endure(scene: Scene, name: string, fault: LinkFault, id: string):
   const others = order.filter((other) => other !== id);
   const end = new AbortController();
   const measure = async (): Promise<number> => {
-    const [, percent] = await Promise.all([
-      sample(run, others, graceMs),
-      setTimeout(graceMs).then(() => sample(run, others, sampleMs)),
+    const [, sample] = await Promise.all([
+      run.witness.sample(others, graceMs, pace),
+      setTimeout(graceMs).then(() => run.witness.sample(others, sampleMs, pace)),
     ]);
     await run.sayProblems(others.slice(-1));
     end.abort();
-    return percent;
+    const prompt = sample.filter((it) => !it.isFailed && it.end - it.start <= promptMs);
+    return (100 * prompt.length) / sample.length;
   };
   run.say(`${name} hits ${id}; the first of the others is ${others[0]}`);
   const [promptPercent] = await Promise.all([

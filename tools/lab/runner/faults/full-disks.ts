@@ -98,7 +98,7 @@ async function emptyWithout(run: Run, absent: string): Promise<void> {
 
 /** The reserve of a node grows to twice the size of its store. */
 function hasReserves({ dataDir }: LabProcess): boolean {
-  const bytesOf = (role: string): number => statSync(join(dataDir, role, 'store', 'reserve')).size;
+  const bytesOf = (role: string): number => statSync(join(dataDir, role, 'reserve')).size;
   return bytesOf('coordinator') > 0 && bytesOf('node') >= 2 * keptWrites * write.bytes;
 }
 

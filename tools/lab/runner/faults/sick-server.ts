@@ -8,8 +8,9 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import type { Lab, LabProcess } from '../../processes/cluster.js';
 import { memberAt } from '../../processes/kill-in-turn.js';
-import { call, membersOf } from '../../processes/members.js';
+import { membersOf } from '../../processes/members.js';
 import type { Run } from '../run/run.js';
+import type { Timed } from '../run/witness.js';
 
 /** Makes a server sick until the signal aborts. */
 export type Sickness = (sick: LabProcess, lab: Lab, signal: AbortSignal) => Promise<void>;
@@ -21,8 +22,7 @@ const normalMs = 4_000;
 /** After so many milliseconds of the fault, writes should be fast again. */
 const recoveryMs = 15_000;
 const afterMs = 6_000;
-const writeEveryMs = 20;
-const timeoutMs = 5_000;
+const pace = { everyMs: 20, timeoutMs: 5_000 };
 
 export function delaySyncs(milliseconds: number): Sickness {
   return async ({ pid }, _, signal) => {
@@ -72,26 +72,7 @@ export async function losePackets(
   }
 }
 
-interface Write {
-  readonly start: number;
-  readonly end: number;
-  readonly isFailed: boolean;
-}
-
-/** An open loop: a write begins whether or not the one before has ended. */
-async function writeFor(server: LabProcess, milliseconds: number): Promise<readonly Write[]> {
-  const writes: Promise<Write>[] = [];
-  for (const until = performance.now() + milliseconds; performance.now() < until; ) {
-    const start = performance.now();
-    const ended = (isFailed: boolean) => () => ({ start, end: performance.now(), isFailed });
-    const put = call(server, 'kv/put', { key: btoa('key'), value: btoa('value') }, timeoutMs);
-    writes.push(put.then(ended(false), ended(true)));
-    await pause(writeEveryMs);
-  }
-  return Promise.all(writes);
-}
-
-function p99(writes: readonly Write[]): number {
+function p99(writes: readonly Timed[]): number {
   const times = writes.map(({ start, end }) => end - start).sort((a, b) => a - b);
   return Math.round(times[Math.floor(0.99 * times.length)] ?? Number.NaN);
 }
@@ -105,12 +86,14 @@ export async function sicken(
   const { lab } = run;
   const sick = memberAt(place === 'leader' ? 'head' : place, await membersOf(lab));
   const asked = lab.processes.find((server) => server !== sick) ?? sick;
-  await writeFor(asked, 1_000);
-  const normal = p99(await writeFor(asked, normalMs));
+  const writeFor = (milliseconds: number): Promise<readonly Timed[]> =>
+    run.witness.sample([asked.id], milliseconds, pace);
+  await writeFor(1_000);
+  const normal = p99(await writeFor(normalMs));
   const cure = new AbortController();
   const from = performance.now();
   const [writes] = await Promise.all([
-    writeFor(asked, recoveryMs + afterMs).finally(() => cure.abort()),
+    writeFor(recoveryMs + afterMs).finally(() => cure.abort()),
     sickness(sick, lab, cure.signal),
   ]);
   const ends = writes.flatMap(({ end, isFailed }) => (isFailed ? [] : end)).sort((a, b) => a - b);

@@ -1,4 +1,4 @@
-/* The greedy clients of greedy.ts. They speak etcd's API over plain HTTP/2 and decode no answer, so that they cost little CPU. */
+/* The greedy clients of the load in greedy.ts. They speak etcd's API over plain HTTP/2 and decode no answer, so that they cost little CPU. */
 import { randomBytes } from 'node:crypto';
 import { type ClientHttp2Session, type ClientHttp2Stream, connect } from 'node:http2';
 import { createConnection } from 'node:net';
