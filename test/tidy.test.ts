@@ -85,6 +85,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   'copy/import': [auth, operations, 'api/etcd', 'client'],
   'copy/move': [auth, operations, 'api/etcd', 'client', 'copy/import'],
   'copy/backup': [
+    'model',
     auth,
     operations,
     ...log,
@@ -94,7 +95,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
     'client',
     'copy/import',
   ],
-  'copy/archive': [auth, operations, 'rpc', ...log, 'telemetry', 'chain', 'copy/backup'],
+  'copy/archive': ['model', auth, operations, 'rpc', ...log, 'telemetry', 'chain', 'copy/backup'],
   console: ['api', 'telemetry', 'copy/undo', 'net/http'],
   server: [
     auth,
@@ -144,6 +145,14 @@ t.test('only the keeper empties a store', async (t) => {
     'log/directory/data-folder.ts',
     'server/stores/keeper.ts',
   ]);
+});
+
+t.test('only the view decides who serves', async (t) => {
+  const comparing = sources.filter(({ text }) => /state [!=]== MemberState\.SERVING/.test(text));
+  t.same(
+    comparing.map(({ file }) => file),
+    ['model/view.ts'],
+  );
 });
 
 t.test('only net serves sockets', async (t) => {

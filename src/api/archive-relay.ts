@@ -1,6 +1,6 @@
 import { KeychainError } from '../base/errors.js';
 import { ArchiveService, type ListTimelinesResponse } from '../gen/keychaindb/v1/archive.js';
-import { MemberState } from '../gen/keychaindb/v1/coordinator.js';
+import { tailOf } from '../model/view.js';
 import type { ProxyHandle } from '../proxy/runtime.js';
 import { type Method, unary } from '../rpc/method.js';
 import type { Network } from '../rpc/network.js';
@@ -38,7 +38,7 @@ export class ArchiveRelay {
   }
 
   #tail(): string {
-    const tail = this.#proxy.view?.members.findLast(({ state }) => state === MemberState.SERVING);
+    const tail = tailOf(this.#proxy.view);
     if (tail === undefined)
       throw new KeychainError('NOT_SERVING', 'the chain has no tail now: try again');
     return tail.address;

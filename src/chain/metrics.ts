@@ -1,10 +1,10 @@
 import { Standing } from '../gen/keychaindb/v1/coordinator.js';
 import type { StorageEngine } from '../log/engine/engine.js';
+import { servesIn } from '../model/view.js';
 import { type Metrics, type MetricTable, storageMetrics } from '../telemetry/metrics.js';
 import { hasReadLease } from './protocol/read-lease.js';
 import { isReplica } from './protocol/replica-reads.js';
 import type { NodeState } from './protocol/state.js';
-import { servesIn } from './protocol/views.js';
 import type { NodeHandle } from './runtime.js';
 import type { NodeMeter } from './telemetry/meter.js';
 

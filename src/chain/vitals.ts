@@ -7,9 +7,9 @@ import type { Timing } from '../base/timing.js';
 import type { NodeVitals } from '../gen/keychaindb/v1/coordinator.js';
 import type { EventLog } from '../log/event-log.js';
 import type { Records } from '../log/records.js';
+import { countsIn } from '../model/view.js';
 import type { SpaceReport } from './protocol/space.js';
 import type { NodeState } from './protocol/state.js';
-import { countsIn } from './protocol/views.js';
 
 /*
  * What a node measures about its disk, its process and its peers. It judges nothing: no limit fits all machines, so the coordinators

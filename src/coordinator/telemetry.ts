@@ -1,8 +1,8 @@
 import { distinctUntilChanged, map, pairwise, skipWhile } from 'rxjs';
 import { toHex } from '../base/bytes.js';
 import type { Cancel } from '../base/clock.js';
-import { type Member, MemberState, type View } from '../gen/keychaindb/v1/coordinator.js';
-import { isShort } from '../model/view.js';
+import type { Member, MemberState, View } from '../gen/keychaindb/v1/coordinator.js';
+import { isServing, isShort } from '../model/view.js';
 import { proposalsMax, uncommittedBytesMax } from '../raft/limits.js';
 import type { RaftMember, RaftStatus } from '../raft/raft.js';
 import type { RaftHandle } from '../raft/runtime.js';
@@ -108,7 +108,7 @@ class Joins {
       const { id, incarnation, state } = member;
       const name = `${id}/${incarnation}`;
       const stages = this.#stages.get(name);
-      if (state === MemberState.SERVING) {
+      if (isServing(member)) {
         if (stages !== undefined) spans.push(...joinSpans(view, member, stages, nowUs));
         continue;
       }

@@ -1,13 +1,121 @@
 import { equalBytes } from '../base/bytes.js';
 import { type Member, MemberState, type View } from '../gen/keychaindb/v1/coordinator.js';
 
-/** The SERVING members, head to tail. */
-export function servingOf(view: Pick<View, 'members'>): readonly Member[] {
-  return view.members.filter(isServing);
+/*
+ * The questions about a view, for all roles and the client. No other file compares a member's state with SERVING.
+ */
+
+type Chain = Pick<View, 'members'>;
+
+/** One incarnation of a node, not its machine: every start of a node has a new name. */
+export interface Name {
+  readonly id: string;
+  readonly incarnation: number;
 }
 
-export function isServing({ state }: Member): boolean {
-  return state === MemberState.SERVING;
+export function nameKey(name: Name): string {
+  return `${name.id}/${name.incarnation}`;
+}
+
+export function sameName(a: Name, b: Name): boolean {
+  return a.id === b.id && a.incarnation === b.incarnation;
+}
+
+export function isServing(member: Pick<Member, 'state'> | undefined): boolean {
+  return member?.state === MemberState.SERVING;
+}
+
+/** The tail feeds the member: it is SYNCING or JOINING (R9). */
+export function isFed({ state }: Member): boolean {
+  return state === MemberState.SYNCING || state === MemberState.JOINING;
+}
+
+/** Commits wait for the member, and readers need its promise. */
+export function isAwaited(member: Member | undefined): boolean {
+  return isServing(member) || member?.state === MemberState.JOINING;
+}
+
+/** For a view as it is shown to people: the member serves, or the chain waits for its return (LASTSRV). */
+export function holdsPlace(member: Member): boolean {
+  return isServing(member) || member.state === MemberState.LASTSRV;
+}
+
+/** R32: a spare outside the chain, which follows the committed log. */
+export function isReplica({ spare, drained, state }: Member): boolean {
+  return spare && !drained && state === MemberState.WAITING;
+}
+
+/** The SERVING members, head to tail. */
+export function servingOf(view: Chain | undefined): readonly Member[] {
+  return view?.members.filter(isServing) ?? [];
+}
+
+export function headOf(view: Chain | undefined): Member | undefined {
+  return view?.members.find(isServing);
+}
+
+export function tailOf(view: Chain | undefined): Member | undefined {
+  return view?.members.findLast(isServing);
+}
+
+/** At most one (R9). */
+export function fedOf(view: Chain): Member | undefined {
+  return view.members.find(isFed);
+}
+
+export function joiningOf(view: Chain): Member | undefined {
+  return view.members.find((m) => m.state === MemberState.JOINING);
+}
+
+/** Every process that the view names. While a node restarts, these are two of its incarnations. */
+export function everyoneIn(view: Pick<View, 'members' | 'others'>): readonly Member[] {
+  return [...view.members, ...view.others];
+}
+
+/** The newest process of each node. */
+export function nodesOf(view: View | undefined): readonly Member[] {
+  return [...new Map((view ? everyoneIn(view) : []).map((node) => [node.id, node])).values()];
+}
+
+export function memberOf(view: Chain, name: Name): Member | undefined {
+  for (const member of view.members) if (sameName(member, name)) return member;
+  return undefined;
+}
+
+/** This process among the members or the others. */
+export function processIn(view: View | undefined, name: Name): Member | undefined {
+  return view && everyoneIn(view).find((member) => sameName(member, name));
+}
+
+export function servesIn(view: Chain, name: Name): boolean {
+  return isServing(memberOf(view, name));
+}
+
+/** Does this process count for commits and promises? */
+export function countsIn(view: Chain, name: Name): boolean {
+  return isAwaited(memberOf(view, name));
+}
+
+export function isHead(view: Chain, name: Name): boolean {
+  const head = headOf(view);
+  return head !== undefined && sameName(head, name);
+}
+
+export function isTail(view: Chain, name: Name): boolean {
+  const tail = tailOf(view);
+  return tail !== undefined && sameName(tail, name);
+}
+
+export type Role = 'only' | 'head' | 'middle' | 'tail' | 'joining' | 'replica' | '';
+
+export function roleOf(member: Member, { members }: Chain): Role {
+  if (isReplica(member)) return 'replica';
+  const chain = members.filter(holdsPlace);
+  const at = chain.indexOf(member);
+  if (at < 0) return members.includes(member) ? 'joining' : '';
+  if (chain.length === 1) return 'only';
+  if (at === 0) return 'head';
+  return at === chain.length - 1 ? 'tail' : 'middle';
 }
 
 /** C2: do fewer members serve than a write needs? A chain that has not begun is not short. */
@@ -45,11 +153,7 @@ export function mayReinstate(view: View, node: Member): boolean {
  * store may have to go on alone (R10, C4), so it must keep its staged entries.
  */
 export function sparesOf(view: View): readonly Member[] {
-  const { members, others } = view;
-  return others
-    .filter(
-      ({ id, spare, state, drained }) =>
-        spare && state === MemberState.WAITING && !drained && !members.some((m) => m.id === id),
-    )
-    .filter((spare) => !isEligible(view, spare));
+  return view.others.filter(
+    (m) => isReplica(m) && !view.members.some(({ id }) => id === m.id) && !isEligible(view, m),
+  );
 }

@@ -1,7 +1,6 @@
 import { assert } from '../base/assert.js';
 import { equalBytes, noBytes, toHex } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
-import { everyoneIn } from '../chain/protocol/views.js';
 import { withoutMinCopies } from '../coordinator/registry/min-copies.js';
 import { epochsAhead } from '../copy/backup/restore-coordinator.js';
 import { Member, MemberState, type View } from '../gen/keychaindb/v1/coordinator.js';
@@ -12,7 +11,7 @@ import type {
   SurvivingCopy,
   Survivor,
 } from '../gen/keychaindb/v1/recovery.js';
-import { isSurvivor } from '../model/view.js';
+import { everyoneIn, isSurvivor } from '../model/view.js';
 
 /*
  * R36: the decisions of a recovery, as pure functions of what the servers answer.

@@ -1,6 +1,6 @@
 import { noBytes, toHex } from '../base/bytes.js';
-import { everyoneIn } from '../chain/protocol/views.js';
 import { RecoveryService, Survivor } from '../gen/keychaindb/v1/recovery.js';
+import { everyoneIn } from '../model/view.js';
 import { TransportError } from '../rpc/network.js';
 import { askStatus } from './admission.js';
 import type { Host } from './host.js';

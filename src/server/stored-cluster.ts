@@ -1,11 +1,11 @@
 import { noBytes, toHex } from '../base/bytes.js';
 import { KeychainError, leaveDamage } from '../base/errors.js';
-import { everyoneIn } from '../chain/protocol/views.js';
 import { rememberSeen } from '../chain/store/node-store.js';
 import type { View } from '../gen/keychaindb/v1/coordinator.js';
 import { KVService } from '../gen/keychaindb/v1/kv.js';
 import type { DataFolder } from '../log/directory/data-folder.js';
 import { getChecked } from '../log/engine/record.js';
+import { everyoneIn } from '../model/view.js';
 import { type StrictFlags, strictFlagsOf } from '../rpc/client-auth.js';
 import type { OwnCluster } from '../rpc/own-cluster.js';
 import { connectMs, type Dialer } from '../rpc/streams/channel.js';

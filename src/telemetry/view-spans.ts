@@ -1,5 +1,6 @@
 import { toHex } from '../base/bytes.js';
 import { type Member, MemberState, type View } from '../gen/keychaindb/v1/coordinator.js';
+import { isServing } from '../model/view.js';
 import type { SpanLink } from './span.js';
 import { spanIdOf, traceIdNamed } from './span-ids.js';
 
@@ -54,7 +55,7 @@ function everyone(view: View | undefined): readonly Member[] {
 /** The members from head to tail. */
 export function describeChain({ members }: View): string {
   return members
-    .map(({ id, state }) => (state === MemberState.SERVING ? id : `${id} (${stateName(state)})`))
+    .map(({ id, state }) => (isServing({ state }) ? id : `${id} (${stateName(state)})`))
     .join(' → ');
 }
 

@@ -1,8 +1,9 @@
 import t from 'tap';
 import { recordLevelKnown } from '../../src/base/record-level.js';
 import { heartbeatOf } from '../../src/chain/protocol/report.js';
-import { everyoneIn, sourceOf } from '../../src/chain/protocol/views.js';
+import { sourceOf } from '../../src/chain/protocol/views.js';
 import type { View } from '../../src/gen/keychaindb/v1/coordinator.js';
+import { everyoneIn } from '../../src/model/view.js';
 import { type Packet, PureCluster, tellsCommit, timing } from '../support/pure-cluster.js';
 import { view } from '../support/views.js';
 

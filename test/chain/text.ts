@@ -1,9 +1,9 @@
 import { comparePaceDefault } from '../../src/chain/protocol/comparison.js';
 import type { ChainEvent } from '../../src/chain/protocol/events.js';
 import { hasReadLease } from '../../src/chain/protocol/read-lease.js';
-import { isHead, isTail, servesIn } from '../../src/chain/protocol/views.js';
 import type { View } from '../../src/gen/keychaindb/v1/coordinator.js';
 import type { EntryId, RequestId } from '../../src/gen/keychaindb/v1/log.js';
+import { isHead, isTail, servesIn } from '../../src/model/view.js';
 import type { Answer, Packet, PureNode } from '../../tools/lab/chain/pure-node.js';
 import { PureCluster } from '../support/pure-cluster.js';
 import type { TextWorld } from '../support/texts.js';

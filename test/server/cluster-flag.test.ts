@@ -1,6 +1,6 @@
 import t from 'tap';
 import { statusReport } from '../../src/api/status/report.js';
-import { everyoneIn } from '../../src/chain/protocol/views.js';
+import { everyoneIn } from '../../src/model/view.js';
 import { removeServer } from '../../src/rpc/retry/remove-server.js';
 import { isComplete } from '../../tools/lab/sim/founding.js';
 import type { Machine } from '../../tools/lab/sim/machine.js';

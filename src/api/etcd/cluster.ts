@@ -14,6 +14,7 @@ import {
   type StatusResponse,
 } from '../../gen/etcdserverpb/maintenance.js';
 import type { DescribeResponse } from '../../gen/keychaindb/v1/server.js';
+import { headOf, nodesOf, servingOf } from '../../model/view.js';
 import type { Definition } from '../../rpc/method.js';
 import type { ClusterVerbs } from '../../rpc/retry/cluster-verbs.js';
 import { removeServer } from '../../rpc/retry/remove-server.js';
@@ -35,7 +36,7 @@ import {
   serializable,
   stalledWaitMs,
 } from './revision.js';
-import { type Describe, membersOf, type ServerDirectory, servingOf, sparesOf } from './servers.js';
+import { type Describe, readingSpares, type ServerDirectory } from './servers.js';
 
 /* The calls that describe the cluster and the asked server. Only MoveLeader and MemberRemove need the chain or a coordinator. */
 
@@ -124,7 +125,7 @@ async function listMembers(call: EtcdCall, options: ClusterOptions): Promise<Mem
     // A replica serves all calls, and etcd's clients would skip a learner when they sync their endpoints.
     isLearner: false,
   });
-  const servers = membersOf(view).toSorted((a, b) => (a.id < b.id ? -1 : 1));
+  const servers = nodesOf(view).toSorted((a, b) => (a.id < b.id ? -1 : 1));
   if (node === undefined || !servers.some(({ id }) => id === node.id)) {
     const alone = member(name, node?.address ?? address, [used]);
     return { header: call.header(0), members: [alone] };
@@ -163,7 +164,7 @@ async function defragment(call: EtcdCall, options: ClusterOptions): Promise<Defr
   const { node, describe, reclaim } = options;
   if (node !== undefined) await reclaim(node.address);
   const { view } = call.server;
-  for (const each of node === undefined ? [...servingOf(view), ...sparesOf(view)] : []) {
+  for (const each of node === undefined ? [...servingOf(view), ...readingSpares(view)] : []) {
     if (await describe(each).catch(() => undefined)) await reclaim(each.address);
   }
   return { header: undefined };
@@ -175,7 +176,7 @@ async function status(call: EtcdCall, options: ClusterOptions): Promise<StatusRe
   // The strong read comes first: it lets a serving node commit what was acknowledged before this call.
   const [isAnswered, space] = await Promise.all([chainAnswers(call, waitMs), spaceOfHead(options)]);
   const own = await ownState(call, options);
-  const [head] = isAnswered || own.hasReadLease ? servingOf(call.server.view) : [];
+  const head = isAnswered || own.hasReadLease ? headOf(call.server.view) : undefined;
   const header = call.header(own.revision);
   return {
     header,
@@ -243,7 +244,7 @@ async function removeMember(
   const { coordinators } = options;
   // A removal that was interrupted has left the coordinator.
   const voters = Object.keys((await coordinators.status(changeMs)).members);
-  const ids = [...membersOf(call.server.view).map(({ id }) => id), ...voters];
+  const ids = [...nodesOf(call.server.view).map(({ id }) => id), ...voters];
   const id = ids.find((each) => memberIdOf(each) === target);
   if (id === undefined) throw etcdError('memberNotFound');
   await removeServer(coordinators, id, changeMs);

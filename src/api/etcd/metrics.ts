@@ -4,12 +4,13 @@ import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { DescribeResponse } from '../../gen/keychaindb/v1/server.js';
 import { operationNamed } from '../../model/operations/lookup.js';
 import type { Verb } from '../../model/operations/operation.js';
+import { headOf, servingOf } from '../../model/view.js';
 import type { Definition } from '../../rpc/method.js';
 import { Histogram } from '../../telemetry/histogram.js';
 import type { Metrics } from '../../telemetry/metrics.js';
 import type { RequestMeter } from '../../telemetry/request-meter.js';
 import { goName } from './errors.js';
-import { servingOf, sparesOf } from './servers.js';
+import { readingSpares } from './servers.js';
 
 interface ServerFacts {
   /** The id of the server's node. */
@@ -22,14 +23,14 @@ interface ServerFacts {
   readonly isReady: boolean;
 }
 
-export function headOf(view: View | undefined): string | undefined {
-  return servingOf(view)[0]?.id;
+function headId(view: View | undefined): string | undefined {
+  return headOf(view)?.id;
 }
 
 /** A serving node knows by its read lease that the head lives. A replica knows it by its feed. A node that catches up relies on the coordinators. */
 function hasLeader({ id, view, own, lacksMajority, isReady }: ServerFacts): boolean {
   if (servingOf(view).some((m) => m.id === id)) return own.hasReadLease;
-  const isSpare = sparesOf(view).some((m) => m.id === id);
+  const isSpare = readingSpares(view).some((m) => m.id === id);
   return headOf(view) !== undefined && (isSpare ? isReady : !lacksMajority);
 }
 
@@ -45,7 +46,7 @@ const etcdGauges: readonly Gauge[] = [
   [
     'etcd_server_is_leader',
     '1 at the head.',
-    (facts) => Number(hasLeader(facts) && headOf(facts.view) === facts.id),
+    (facts) => Number(hasLeader(facts) && headId(facts.view) === facts.id),
   ],
   [
     'etcd_mvcc_db_total_size_in_bytes',
@@ -104,7 +105,7 @@ export function serverMetrics(metrics: Metrics, server: MeasuredServer): void {
   );
   let heads = 0;
   server.view$
-    .pipe(map(headOf), filter(Boolean), distinctUntilChanged())
+    .pipe(map(headId), filter(Boolean), distinctUntilChanged())
     .subscribe(() => (heads += 1));
   metrics.counter(
     'etcd_server_leader_changes_seen_total',

@@ -1,23 +1,14 @@
 import { isWildcard } from '../../base/address.js';
-import { type Member, MemberState, type View } from '../../gen/keychaindb/v1/coordinator.js';
+import type { Member, View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { DescribeResponse } from '../../gen/keychaindb/v1/server.js';
+import { isServing, nodesOf } from '../../model/view.js';
 
 /** Asks the server of a member to describe itself. Rejects if it is down, or is a separate node. */
 export type Describe = (member: Pick<Member, 'id' | 'address'>) => Promise<DescribeResponse>;
 
-/** One entry for each id. While a node restarts, the view names both of its incarnations. */
-export function membersOf(view: View | undefined): readonly Member[] {
-  const all = [...(view?.members ?? []), ...(view?.others ?? [])];
-  return [...new Map(all.map((member) => [member.id, member])).values()];
-}
-
-export function servingOf(view: View | undefined): readonly Member[] {
-  return view?.members.filter(({ state }) => state === MemberState.SERVING) ?? [];
-}
-
 /** The spares that answer reads without serving in the chain: replicas, and those on their way in. */
-export function sparesOf(view: View | undefined): readonly Member[] {
-  return membersOf(view).filter((m) => m.spare && !m.drained && m.state !== MemberState.SERVING);
+export function readingSpares(view: View | undefined): readonly Member[] {
+  return nodesOf(view).filter((m) => m.spare && !m.drained && !isServing(m));
 }
 
 /**
@@ -44,12 +35,12 @@ export class ServerDirectory {
     view: View | undefined,
   ): Promise<readonly { id: string; clientUrls: readonly string[] }[]> {
     await this.refresh(view);
-    return membersOf(view).map(({ id }) => ({ id, clientUrls: this.urlsOf(id) }));
+    return nodesOf(view).map(({ id }) => ({ id, clientUrls: this.urlsOf(id) }));
   }
 
   /** Asks the servers that are new in the view. Resolves when each has answered or failed to. */
   async refresh(view: View | undefined): Promise<void> {
-    const members = membersOf(view);
+    const members = nodesOf(view);
     for (const id of this.#known.keys()) {
       if (!members.some((member) => member.id === id)) this.#known.delete(id);
     }

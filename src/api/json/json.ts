@@ -18,8 +18,8 @@ import type {
   Served,
   TxnObject,
 } from '../../gen/keychaindb/v1/kv.js';
+import { holdsPlace } from '../../model/view.js';
 import { stateName } from '../../telemetry/view-spans.js';
-import { isServing } from '../status/participants.js';
 import { coordinatorRow } from '../status/report.js';
 
 /**
@@ -132,8 +132,8 @@ export function fromBase64(text: string): Uint8Array | undefined {
 
 /** `members`: the serving ones, silent or not, head to tail; `others`: all other nodes that were added. */
 export function membersJson(view: View): string {
-  const members = view.members.filter(isServing);
-  const others = [...view.members.filter((member) => !isServing(member)), ...view.others];
+  const members = view.members.filter(holdsPlace);
+  const others = [...view.members.filter((member) => !holdsPlace(member)), ...view.others];
   return JSON.stringify({
     configuration: {
       version: String(view.epoch),

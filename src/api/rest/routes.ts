@@ -1,4 +1,4 @@
-import { MemberState } from '../../gen/keychaindb/v1/coordinator.js';
+import { servingOf } from '../../model/view.js';
 import { type HealthCheck, healthRoutes } from '../../net/http/health.js';
 import { json, type Route } from '../../net/http/route.js';
 import type { ProxyHandle } from '../../proxy/runtime.js';
@@ -63,7 +63,7 @@ export function proxyChecks({
   view,
   trouble,
 }: Pick<ProxyHandle, 'view' | 'trouble'>): readonly HealthCheck[] {
-  const serving = view?.members.filter(({ state }) => state === MemberState.SERVING) ?? [];
+  const serving = servingOf(view);
   return [
     { name: 'view', failed: view === undefined ? 'no coordinator has shown a view' : '' },
     { name: 'chain', failed: serving.length > 0 ? '' : 'the chain has no serving member' },

@@ -1,6 +1,6 @@
 import type { ArchivePoint, TimelineSummary } from '../../gen/keychaindb/v1/archive.js';
 import { type ArchiveVitals, MemberState } from '../../gen/keychaindb/v1/coordinator.js';
-import { isServing } from './participants.js';
+import { holdsPlace } from '../../model/view.js';
 import { type Problem, persistent, type Situation, step } from './problems.js';
 
 /** How much a loss of all servers would cost now (R37). `null`: not known. */
@@ -24,7 +24,7 @@ const lagMsMax = 60_000;
 
 /** Null if no node has an archive. */
 export function archiveReport({ participants }: Situation): ArchiveReport | null {
-  const tail = participants.findLast(({ member }) => isServing(member));
+  const tail = participants.findLast(({ member }) => holdsPlace(member));
   const [archive] = [tail, ...participants].flatMap((each) => each?.heard?.vitals?.archive ?? []);
   if (archive === undefined) return null;
   const shipping = tail?.heard?.vitals?.archive?.shipping;
@@ -75,7 +75,7 @@ function problemsAt(id: string, vitals: ArchiveVitals | undefined): readonly Pro
 
 function lagProblems(situation: Situation): readonly Problem[] {
   const report = archiveReport(situation);
-  const tail = situation.participants.findLast(({ member }) => isServing(member));
+  const tail = situation.participants.findLast(({ member }) => holdsPlace(member));
   if (report === null || tail?.heard === undefined) return [];
   const { id } = tail.member;
   if (tail.heard.vitals?.archive === undefined) {

@@ -1,5 +1,6 @@
 import { option } from '../../base/shell-command.js';
-import { isFed, isReplica, isServing, type Participant } from './participants.js';
+import { holdsPlace, isFed, isReplica } from '../../model/view.js';
+import type { Participant } from './participants.js';
 
 import {
   addition,
@@ -26,10 +27,10 @@ export function chainProblems(situation: Situation, known: readonly Problem[]): 
     const steps = hasServers(situation) ? [step('wait')] : [addition('node', situation)];
     return [persistent('no-chain', '', 'the chain has no member', steps)];
   }
-  const serving = members.filter(isServing).length;
+  const serving = members.filter(holdsPlace).length;
   const explained = situation.participants.filter(
     ({ member, isServer }) =>
-      isServer && !isServing(member) && known.some(({ id }) => id === member.id),
+      isServer && !holdsPlace(member) && known.some(({ id }) => id === member.id),
   );
   if (serving + explained.length >= length) return [];
   const message = `${serving} of ${length} ${hasServers(situation) ? 'servers' : 'nodes'} serve`;
@@ -58,7 +59,7 @@ export function lastServingProblem(
 /** Goes on with the best copy that is left. */
 function recoveryStep(situation: Situation): Step[] {
   const { participants } = situation;
-  const lost = participants.flatMap(({ member }) => (isServing(member) ? [member.id] : []));
+  const lost = participants.flatMap(({ member }) => (holdsPlace(member) ? [member.id] : []));
   const waiting = participants.flatMap(({ heard, substitute }) => heard ?? substitute ?? []);
   const [best] = waiting.sort((a, b) => b.index - a.index);
   const condition = `if the data of ${lost.join(' and ')} is lost for good`;
@@ -71,7 +72,7 @@ function recoveryStep(situation: Situation): Step[] {
   // C4: giving up writes is needless while one of these may return.
   const eligible = situation.chain.view?.eligible?.stores.map(({ id }) => id) ?? [];
   const down = participants.flatMap(({ member, isDown }) =>
-    isDown && !isServing(member) ? member.id : [],
+    isDown && !holdsPlace(member) ? member.id : [],
   );
   const starts = down.map((id) =>
     eligible.includes(id)
@@ -109,7 +110,7 @@ export function lengthAdvice(situation: Situation): readonly Problem[] {
 /** The coordinators never displace a full member for its zone, so the operator has to. */
 function zoneAdvice(situation: Situation): readonly Problem[] {
   const all = situation.participants.map(({ member }) => member);
-  const serving = all.filter(isServing);
+  const serving = all.filter(holdsPlace);
   const free = all.find((m) => isReplica(m) && m.zone && !serving.some((s) => s.zone === m.zone));
   const groups = serving.map(({ zone }) => serving.filter((m) => zone && m.zone === zone));
   const shared = groups.find((group) => group.length > 1) ?? [];

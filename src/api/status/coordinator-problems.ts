@@ -1,6 +1,6 @@
 import { commandLine } from '../../base/shell-command.js';
 import type { CoordinatorStatus } from '../../gen/keychaindb/v1/coordinator.js';
-import { isServing } from './participants.js';
+import { holdsPlace } from '../../model/view.js';
 
 import {
   addition,
@@ -92,7 +92,7 @@ function groupProblems(situation: Situation): readonly Problem[] {
   if (coordinators.length > 2) return [];
   // A server that joined a full group takes a free vote only when it starts.
   const voteless = situation.participants.flatMap(({ member, isServer, coordinator }) =>
-    isServer && coordinator === undefined && !member.spare && isServing(member) ? member.id : [],
+    isServer && coordinator === undefined && !member.spare && holdsPlace(member) ? member.id : [],
   );
   if (voteless.length > 0) {
     const message = `no coordinator runs in ${voteless.join(', ')}, and fewer than three tolerate no failure`;
@@ -102,7 +102,7 @@ function groupProblems(situation: Situation): readonly Problem[] {
   // Serving spares look like a cluster that tolerates a failure, but they have no vote.
   const looksSafe =
     hasServers(situation) &&
-    situation.participants.some(({ member }) => member.spare && isServing(member));
+    situation.participants.some(({ member }) => member.spare && holdsPlace(member));
   if (coordinators.length !== 2 && !(coordinators.length === 1 && looksSafe)) return [];
   const message =
     coordinators.length === 2

@@ -1,5 +1,5 @@
-import { MemberState } from '../../gen/keychaindb/v1/coordinator.js';
-import { isShort } from '../../model/view.js';
+import type { View } from '../../gen/keychaindb/v1/coordinator.js';
+import { isShort, servingOf } from '../../model/view.js';
 import type { Participant } from './participants.js';
 import {
   clientCommand,
@@ -22,7 +22,7 @@ export interface CopiesReport {
 export function copiesReport(situation: Situation): CopiesReport {
   const { participants, chain, cluster } = situation;
   const minimum = chain.view?.minCopies ?? 1;
-  const copies = participants.filter(hasCopy);
+  const copies = participants.filter((each) => hasCopy(each, chain.view));
   const intact = copies.filter(
     ({ heard }) => heard?.damage === '' && !heard.store?.disputes.length,
   );
@@ -37,8 +37,8 @@ export function copiesReport(situation: Situation): CopiesReport {
   return { count: copies.length, minimum, mayStop: [...ids].sort() };
 }
 
-function hasCopy({ member, heard, isDown }: Participant): boolean {
-  return member.state === MemberState.SERVING && heard !== undefined && !isDown;
+function hasCopy({ member, heard, isDown }: Participant, view: View | undefined): boolean {
+  return servingOf(view).includes(member) && heard !== undefined && !isDown;
 }
 
 /** C2. Without any serving member, the problem is `last-serving`. */
@@ -47,7 +47,7 @@ export function copiesProblems(situation: Situation): readonly Problem[] {
   const { count, minimum } = copiesReport(situation);
   if (!isShort(chain.view) || count === 0) return [];
   const message = `writes and strong reads wait: they need ${minimum} copies of the data, and the chain has ${count}`;
-  const coming = participants.filter((each) => !hasCopy(each) && !each.isDown);
+  const coming = participants.filter((each) => !hasCopy(each, chain.view) && !each.isDown);
   const lower = clientCommand(situation, ['chain', 'min-copies'], [String(count)]);
   const risk = step('or go on with fewer copies, and risk losing acknowledged writes', lower);
   const isComing = count + coming.length >= minimum;

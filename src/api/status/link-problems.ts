@@ -1,6 +1,6 @@
 import { type LinkReport, LinkSymptom } from '../../gen/keychaindb/v1/coordinator.js';
-import { isShort } from '../../model/view.js';
-import { isServing, type Participant } from './participants.js';
+import { holdsPlace, isShort } from '../../model/view.js';
+import type { Participant } from './participants.js';
 import { type Problem, persistent, type Situation, step, transient } from './problems.js';
 
 /** Milliseconds without a commit that no failover explains. */
@@ -43,7 +43,7 @@ export function linkProblem(participant: Participant, situation: Situation): Pro
     const text = symptoms[symptom]?.(by, peer);
     return text === undefined ? [] : [text];
   });
-  const isOut = !isServing(member) && !member.spare;
+  const isOut = !holdsPlace(member) && !member.spare;
   if (texts.length > 0) {
     const message = [
       ...texts.map(([what]) => what),
@@ -67,7 +67,7 @@ function findingsOf(
   { member, heard }: Participant,
   { participants }: Situation,
 ): readonly Finding[] {
-  const serving = participants.filter((p) => isServing(p.member) && p.heard && !p.isDown);
+  const serving = participants.filter((p) => holdsPlace(p.member) && p.heard && !p.isDown);
   if (heard !== undefined) {
     const links = heard.vitals?.links?.peers ?? [];
     return links
@@ -94,7 +94,7 @@ export function stallProblems(
   { participants, chain }: Situation,
   known: readonly Problem[],
 ): readonly Problem[] {
-  const serving = participants.filter(({ member }) => isServing(member));
+  const serving = participants.filter(({ member }) => holdsPlace(member));
   const isExplained = serving.some(({ member }) =>
     known.some(({ id, passing }) => id === member.id && !passing),
   );

@@ -4,11 +4,12 @@ import {
   type NodeStatus,
   type Slowness,
 } from '../../gen/keychaindb/v1/coordinator.js';
+import { holdsPlace, isFed, isReplica } from '../../model/view.js';
 import { hasReplicas } from '../../rpc/streams/protocol-version.js';
 import { lastServingProblem } from './chain-problems.js';
 import { coordinatorProblem } from './coordinator-problems.js';
 import { linkProblem } from './link-problems.js';
-import { isFed, isReplica, isServing, type Participant } from './participants.js';
+import type { Participant } from './participants.js';
 import {
   clientCommand,
   hasMajority,
@@ -51,7 +52,7 @@ function nodeProblem(participant: Participant, situation: Situation): Problem | 
   if (slow !== undefined && runs && !drained) return slowProblem(participant, slow, situation);
   // A drained node was taken out on purpose. But the vote of a stopped server is missed.
   if (isDown && (!drained || coordinator !== undefined)) return downProblem(participant, situation);
-  const low = isServing(member) || drained ? undefined : lowDisk(heard);
+  const low = holdsPlace(member) || drained ? undefined : lowDisk(heard);
   if (low !== undefined) {
     // Deletions and compactions do not reach a member that is not fed.
     const steps = [step(`make room on the disk of ${id}, or enlarge it`)];
@@ -85,7 +86,7 @@ function progressOf(heard: NodeStatus | undefined): string {
 
 function replicaProblem({ member, heard }: Participant, situation: Situation): Problem | undefined {
   const { id } = member;
-  const hasSource = situation.participants.some((p) => isServing(p.member) && p.heard);
+  const hasSource = situation.participants.some((p) => holdsPlace(p.member) && p.heard);
   if (!hasSource || heard?.replica?.current || !hasReplicas(heard?.version)) return undefined;
   const source = heard?.replica?.source;
   const how = source ? `${source} feeds it, and ${progressOf(heard)}` : 'nobody feeds it';
@@ -109,7 +110,7 @@ function slowProblem({ member }: Participant, slow: Slowness, situation: Situati
   const { what = 'is late by #', check = 'machine' } = slowCauses[cause] ?? {};
   const measured = `${id} ${what.replace('#', `${delayMs} ms`)}; the others need at most ${othersMs} ms`;
   const repair = step(`check the ${check} of ${id}`);
-  if (isServing(member)) return persistent('node-slow', id, measured, [repair]);
+  if (holdsPlace(member)) return persistent('node-slow', id, measured, [repair]);
   const message = `${measured}. It is out of the chain until it has been well for ${probationSeconds} s more`;
   const add = clientCommand(
     situation,

@@ -31,19 +31,6 @@ export interface Participant {
 /** Milliseconds without a heartbeat that confirm that a process is down, if its coordinator is silent or nobody can evict it. */
 export const silentMsMax = 500;
 
-export function isServing({ state }: Member): boolean {
-  return state === MemberState.SERVING || state === MemberState.LASTSRV;
-}
-
-export function isFed({ state }: Member): boolean {
-  return state === MemberState.SYNCING || state === MemberState.JOINING;
-}
-
-/** R32: a spare outside the chain follows the committed log. */
-export function isReplica({ spare, drained, state }: Member): boolean {
-  return spare && !drained && state === MemberState.WAITING;
-}
-
 /** R31: why the head refuses writes that grow the data; '' if it takes them. */
 export function noSpaceOf(chain: Pick<ChainStatusResponse, 'view' | 'nodes'>): string {
   return headVitals(chain)?.noSpace ?? '';

@@ -4,9 +4,10 @@ import type {
   PastLag,
   RecentChangesResponse,
 } from '../../gen/keychaindb/v1/server.js';
+import { roleOf } from '../../model/view.js';
 import { type Rates, ratesOfSlots, slotMs, type TrafficSlot } from '../../telemetry/traffic.js';
 import { stateName } from '../../telemetry/view-spans.js';
-import { type NodeRow, roleOf } from './report.js';
+import type { NodeRow } from './report.js';
 
 /** GET /v1/recent. Times are milliseconds since 1970, and each list has the oldest first. */
 export interface RecentReport {
@@ -53,6 +54,12 @@ function lastOfEach<Item>(items: readonly Item[], numberOf: (item: Item) => numb
 function nodesOf({ members, others }: View): readonly PastNode[] {
   return [...members, ...others].map((member) => {
     const { id, spare, drained } = member;
-    return { id, state: stateName(member.state), role: roleOf(member, members), spare, drained };
+    return {
+      id,
+      state: stateName(member.state),
+      role: roleOf(member, { members }),
+      spare,
+      drained,
+    };
   });
 }

@@ -9,6 +9,7 @@ import {
   type ReplicaStatus,
   type Slowness,
 } from '../../gen/keychaindb/v1/coordinator.js';
+import { isServing, roleOf } from '../../model/view.js';
 import { stateName } from '../../telemetry/view-spans.js';
 import { type ArchiveReport, archiveProblems, archiveReport } from './archive.js';
 import { chainProblems, lengthAdvice } from './chain-problems.js';
@@ -17,13 +18,7 @@ import { type CopiesReport, copiesProblems, copiesReport } from './copies.js';
 import { lifeProblems } from './life-problems.js';
 import { stallProblems } from './link-problems.js';
 import { memberProblems } from './member-problems.js';
-import {
-  isReplica,
-  isServing,
-  noSpaceOf,
-  type Participant,
-  participantsOf,
-} from './participants.js';
+import { noSpaceOf, type Participant, participantsOf } from './participants.js';
 import { type Severity, severityOf } from './problem-kinds.js';
 import type { Problem, Situation } from './problems.js';
 import { processProblems, versionProblems, withoutRemovals } from './processes.js';
@@ -217,7 +212,7 @@ function serverRow(server: Participant, members: readonly Member[]): ServerRow {
     id: member.id,
     address: member.address,
     state: stateOf(server),
-    role: roleOf(member, members),
+    role: roleOf(member, { members }),
     zone: member.zone ?? '',
     coordinator: coordinator?.id ?? '',
     version: heard?.version ?? coordinator?.version ?? '',
@@ -228,7 +223,7 @@ function stateOf({ member, isDown, substitute }: Participant): string {
   const { state, drained, spare } = member;
   if (state === MemberState.LASTSRV) return substitute === undefined ? 'down' : 'waiting';
   if (isDown) return 'down';
-  if (state === MemberState.SERVING) return 'serving';
+  if (isServing(member)) return 'serving';
   if (state !== MemberState.WAITING) return 'joining';
   if (drained) return 'drained';
   return spare ? 'spare' : 'waiting';
@@ -238,7 +233,7 @@ function nodeRow({ member, heard }: Participant, chain: ChainStatusResponse): No
   const members = chain.view?.members ?? [];
   const { id, address, incarnation, since, drained, spare, note, zone = '' } = member;
   return {
-    ...{ id, address, state: stateName(member.state), role: roleOf(member, members) },
+    ...{ id, address, state: stateName(member.state), role: roleOf(member, { members }) },
     ...{ drained, spare, zone, note },
     replica: heard?.replica ?? null,
     incarnation: String(incarnation),
@@ -281,16 +276,6 @@ function vitalsRow(vitals: NodeVitals | undefined) {
     transferShare: vitals?.transferShare ?? null,
     catchUpLeftMs: vitals?.catchUpLeftMs ?? null,
   };
-}
-
-export function roleOf(member: Member, members: readonly Member[]): string {
-  if (isReplica(member)) return 'replica';
-  const serving = members.filter(isServing);
-  const at = serving.indexOf(member);
-  if (at < 0) return members.includes(member) ? 'joining' : '';
-  if (serving.length === 1) return 'only';
-  if (at === 0) return 'head';
-  return at === serving.length - 1 ? 'tail' : 'middle';
 }
 
 export function coordinatorRow(c: CoordinatorStatus): CoordinatorRow {

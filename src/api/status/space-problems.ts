@@ -1,5 +1,6 @@
 import { type NodeStatus, NoSpaceCause } from '../../gen/keychaindb/v1/coordinator.js';
-import { headVitals, isServing, noSpaceOf } from './participants.js';
+import { holdsPlace } from '../../model/view.js';
+import { headVitals, noSpaceOf } from './participants.js';
 
 import {
   clientCommand,
@@ -31,7 +32,7 @@ export function spaceProblems(situation: Situation): readonly Problem[] {
     return [persistent('no-space', '', `writes that add data are refused: ${noSpace}`, steps)];
   }
   return situation.participants.flatMap(({ member, heard }) => {
-    const message = isServing(member) ? (lowDisk(heard) ?? lowQuota(heard)) : undefined;
+    const message = holdsPlace(member) ? (lowDisk(heard) ?? lowQuota(heard)) : undefined;
     return message === undefined ? [] : persistent('disk-low', member.id, message, steps);
   });
 }

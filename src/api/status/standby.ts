@@ -1,5 +1,5 @@
 import { type Standby, StandbyMode } from '../../gen/keychaindb/v1/auth.js';
-import { isServing } from './participants.js';
+import { holdsPlace } from '../../model/view.js';
 import { clientCommand, type Problem, persistent, type Situation, step } from './problems.js';
 
 /** `move follow` reports every five seconds. */
@@ -7,7 +7,7 @@ const reportAgeMsMax = 30_000;
 
 export function standbyProblems(situation: Situation): readonly Problem[] {
   const vitals = situation.participants.find(
-    ({ member, heard }) => isServing(member) && heard?.vitals,
+    ({ member, heard }) => holdsPlace(member) && heard?.vitals,
   )?.heard?.vitals;
   const { standby, standbyLagAgeMs: ageMs = 0 } = vitals ?? {};
   if (standby === undefined || standby.mode === StandbyMode.ACTIVE) return [];

@@ -4,7 +4,8 @@ import {
   type NodeStatus,
   Standing,
 } from '../../gen/keychaindb/v1/coordinator.js';
-import { isServing, type Participant } from './participants.js';
+import { holdsPlace } from '../../model/view.js';
+import type { Participant } from './participants.js';
 import {
   clientCommand,
   irreversible,
@@ -72,7 +73,7 @@ function stepFor({ member, heard, isDown }: Participant, situation: Situation): 
   const { id } = member;
   if (isDown) return step(`start ${id} again: its copy may decide, or be chosen`);
   if (heard?.store === undefined) return step(`to keep the data of ${id}, upgrade it first`);
-  if (!isServing(member)) {
+  if (!holdsPlace(member)) {
     const how = member.spare ? 'raise `chain length`' : 'wait';
     return step(`to keep the data of ${id}, ${how} until it serves`);
   }
@@ -86,7 +87,7 @@ export function damageProblem(
   { id, damage, outlier, store }: NodeStatus,
   situation: Situation,
 ): Problem {
-  const serving = situation.participants.filter((p) => isServing(p.member));
+  const serving = situation.participants.filter((p) => holdsPlace(p.member));
   if (outlier !== '' && store === undefined && serving.length === 2) {
     const text = `upgrade both nodes: a release before ${firstReleaseWith.chosenCopies} can not check which is right`;
     return persistent('state-differs', outlier, `${id} found: ${damage}`, [step(text)]);
@@ -96,7 +97,7 @@ export function damageProblem(
     return transient('state-differs', outlier, `${id} found: ${damage}`, text);
   }
   const isCopied = serving.some((p) => p.member !== member);
-  if (isCopied || !isServing(member)) {
+  if (isCopied || !holdsPlace(member)) {
     const text = 'wait: it is evicted and resynced';
     return transient('store-damaged', id, `${id} has a damaged store: ${damage}`, text);
   }

@@ -2,6 +2,16 @@ import { equalBytes } from '../../base/bytes.js';
 import { recordLevelKnown } from '../../base/record-level.js';
 import type { PeerMessage } from '../../gen/keychaindb/v1/chain.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
+import {
+  countsIn,
+  everyoneIn,
+  isHead,
+  isTail,
+  memberOf,
+  type Name,
+  sameName,
+  servesIn,
+} from '../../model/view.js';
 import { isDamaged, renewDisputes } from './disputes.js';
 import { closeHellos, reconcileFollowers } from './downstream.js';
 import { closeDown, closeUp, dropSpares, startOver } from './give-up.js';
@@ -12,18 +22,7 @@ import { keepsSource } from './spares.js';
 import type { NodeIdentity, NodeState } from './state.js';
 import type { Turn } from './turn.js';
 import { dialPredecessor } from './upstream.js';
-import {
-  countsIn,
-  everyoneIn,
-  isHead,
-  isSpareIn,
-  isTail,
-  memberOf,
-  type Name,
-  sameName,
-  servesIn,
-  syncsFrom,
-} from './views.js';
+import { isSpareIn, syncsFrom } from './views.js';
 import { commitWhatMay, failCutWrites, takeToken } from './write.js';
 
 /*

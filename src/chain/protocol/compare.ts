@@ -7,6 +7,7 @@ import {
 } from '../../gen/keychaindb/v1/chain.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { EntryId } from '../../gen/keychaindb/v1/log.js';
+import { type Name, processIn, sameName, servesIn, servingOf, sparesOf } from '../../model/view.js';
 import { holds } from '../ledger/epoch-ranges.js';
 import {
   type AskedRange,
@@ -23,15 +24,7 @@ import { partOf } from './findings.js';
 import type { Input } from './inputs.js';
 import type { NodeState } from './state.js';
 import type { Turn } from './turn.js';
-import {
-  type Name,
-  nearestFirst,
-  processIn,
-  sameName,
-  servesIn,
-  servingOf,
-  sparesOf,
-} from './views.js';
+import { nearestFirst } from './views.js';
 
 /*
  * Neighbours compare their states (R18) one part after the other, each as of one entry that both have committed. A part is read

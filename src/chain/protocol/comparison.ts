@@ -4,8 +4,8 @@ import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { EntryId } from '../../gen/keychaindb/v1/log.js';
 import { endOfPrefix, objectPrefix, sessionPrefix } from '../../log/engine/keys.js';
 import type { Kinds, Rules } from '../../log/loop/subscribers.js';
+import { everyoneIn, type Name, servesIn } from '../../model/view.js';
 import type { Dispute } from './findings.js';
-import { everyoneIn, type Name, servesIn } from './views.js';
 
 /*
  * How far a node has compared its state with its neighbours' (R18). A comparison belongs to one incarnation, a round to one

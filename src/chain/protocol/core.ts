@@ -3,6 +3,7 @@ import type { PeerMessage } from '../../gen/keychaindb/v1/chain.js';
 import { origin } from '../../log/event-log.js';
 import type { Decision } from '../../log/loop/loop.js';
 import { applyRule, type Rules } from '../../log/loop/subscribers.js';
+import { type Name, nameKey } from '../../model/view.js';
 import type { StoreChanges } from '../ledger/fold.js';
 import { onViewPersisted, sayToNamed, showView, tryActivate } from './activation.js';
 import * as compare from './compare.js';
@@ -25,7 +26,6 @@ import type { ClockReading, NodeState } from './state.js';
 import { prolongTokens, reportTokens } from './tokens.js';
 import { isForMe, Turn } from './turn.js';
 import * as upstream from './upstream.js';
-import { type Name, nameKey } from './views.js';
 import { onCommitNotice, onWritesReceived } from './write.js';
 
 /**

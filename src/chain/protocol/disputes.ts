@@ -2,6 +2,16 @@ import { toMapKey } from '../../base/bytes.js';
 import { type Disputed, type OutlierFound, SelfCheck } from '../../gen/keychaindb/v1/chain.js';
 import { MemberState, Standing, type View } from '../../gen/keychaindb/v1/coordinator.js';
 import { overlaps } from '../../model/operations/key-range.js';
+import {
+  everyoneIn,
+  isServing,
+  type Name,
+  processIn,
+  sameName,
+  servesIn,
+  servingOf,
+  sparesOf,
+} from '../../model/view.js';
 import type { PeerHash, Vote } from './comparison.js';
 import {
   type Dispute,
@@ -18,16 +28,7 @@ import {
 import type { Input } from './inputs.js';
 import type { NodeState } from './state.js';
 import type { Turn } from './turn.js';
-import {
-  everyoneIn,
-  type Name,
-  predecessorOf,
-  processIn,
-  sameName,
-  servesIn,
-  servingOf,
-  sparesOf,
-} from './views.js';
+import { predecessorOf } from './views.js';
 
 /*
  * No store is discarded without evidence (R18). A difference alone does not say which side is wrong, so it only opens a dispute.
@@ -55,7 +56,7 @@ export function openDispute(turn: Turn, part: StatePart, neighbour: Name): void 
   const rival = active && processIn(active, neighbour);
   if (active === undefined || rival === undefined) return;
   // A spare outside the chain votes only in its own dispute: the members do not poll spares, and many spares have one source.
-  const members = everyoneIn(active).filter((m) => !m.spare || m.state === MemberState.SERVING);
+  const members = everyoneIn(active).filter((m) => !m.spare || isServing(m));
   const voters = union([...members, self].map(storeNameOf));
   const rivals = [storeNameOf(rival)];
   const dispute = adopt(turn, { ...part, epoch: active.epoch, voters, rivals, isChosen: false });
@@ -283,7 +284,7 @@ export function onOutlierFound(turn: Turn, by: Name, epoch: number, found: Outli
   const { state } = turn;
   const { active, self } = state;
   const member = active?.epoch === epoch ? processIn(active, by) : undefined;
-  if (active === undefined || member?.state !== MemberState.SERVING) return;
+  if (active === undefined || member === undefined || !isServing(member)) return;
   if (found.dispute === undefined) {
     // A verdict without a dispute (base/legacy.ts) goes to a serving spare, and has the votes of most members.
     const accused = servingOf(active).length > 2 ? predecessorOf(active, by) : undefined;

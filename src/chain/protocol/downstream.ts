@@ -2,13 +2,14 @@ import { assert } from '../../base/assert.js';
 import type { FollowDown, FollowUp } from '../../gen/keychaindb/v1/chain.js';
 import type { EntryId } from '../../gen/keychaindb/v1/log.js';
 import { origin } from '../../log/event-log.js';
+import { isHead, isTail, sameName, servesIn } from '../../model/view.js';
 import { holds } from '../ledger/epoch-ranges.js';
 import { isSuspect } from './disputes.js';
 import { dropSpares } from './give-up.js';
 import { feedFrom } from './retention.js';
 import type { NodeState, ParkedHello } from './state.js';
 import { headerTo, isForMe, type Turn } from './turn.js';
-import { isHead, isTail, sameName, servesIn, successorOf, syncsFrom } from './views.js';
+import { successorOf, syncsFrom } from './views.js';
 import { commitThroughKnown, commitWhatMay, syncedThrough } from './write.js';
 
 /*

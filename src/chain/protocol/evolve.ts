@@ -2,6 +2,16 @@ import { assert } from '../../base/assert.js';
 import { origin } from '../../log/event-log.js';
 import { applyRule, type OfKind, type Rules } from '../../log/loop/subscribers.js';
 import {
+  countsIn,
+  everyoneIn,
+  isHead,
+  isShort,
+  isTail,
+  nameKey,
+  sameName,
+  servesIn,
+} from '../../model/view.js';
+import {
   commitThrough,
   cutSuffix,
   emptyLedger,
@@ -15,16 +25,6 @@ import type { ChainEvent } from './events.js';
 import { findingsRules } from './findings.js';
 import { neededBy, readLeaseEnd } from './read-lease.js';
 import type { DownLink, NodeState, UpLink } from './state.js';
-import {
-  countsIn,
-  everyoneIn,
-  isHead,
-  isShort,
-  isTail,
-  nameKey,
-  sameName,
-  servesIn,
-} from './views.js';
 
 /** Applies an event to the state, in place. A replay runs only this function: no clock, no effects. */
 export function evolve(state: NodeState, event: ChainEvent, changes?: StoreChanges): NodeState {

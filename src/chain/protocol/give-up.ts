@@ -1,6 +1,6 @@
+import type { Name } from '../../model/view.js';
 import type { WipeCause } from './inputs.js';
 import type { Turn } from './turn.js';
-import type { Name } from './views.js';
 
 /** Ends this incarnation and empties its store, which is no part of the chain. */
 export function startOver(turn: Turn, why: string, cause?: WipeCause): void {

@@ -1,11 +1,11 @@
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import { leapRecord } from '../../model/operations/records.js';
+import { isHead } from '../../model/view.js';
 import type { Ledger } from '../ledger/ledger.js';
 import { appendOwn } from './own-entry.js';
 import { fillOf } from './retention.js';
 import type { NodeState } from './state.js';
 import { type Turn, viewAsHead } from './turn.js';
-import { isHead } from './views.js';
 
 /*
  * History (R20): every state from one revision on can be read at every serving node. An entry of the head says where history

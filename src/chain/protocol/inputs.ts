@@ -4,6 +4,7 @@ import type { LeaseStatus, LogPosition } from '../../gen/keychaindb/v1/kv.js';
 import type { EntryId, SnapshotChunk, TransferProgress } from '../../gen/keychaindb/v1/log.js';
 import type { LogBlock } from '../../log/event-log.js';
 import type { Kinds, OfKind } from '../../log/loop/subscribers.js';
+import type { Name } from '../../model/view.js';
 import type { ToldOutcome } from '../ledger/fold.js';
 import type { Ledger } from '../ledger/ledger.js';
 import type { LogMark } from '../ledger/log-range.js';
@@ -18,7 +19,6 @@ import type {
   WriteRequest,
 } from './messages.js';
 import type { SpaceReading } from './state.js';
-import type { Name } from './views.js';
 
 /**
  * Everything that the core reacts to. `now`: monotonic milliseconds, read when the shell hands the input over. `dial` numbers the

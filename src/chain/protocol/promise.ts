@@ -2,9 +2,17 @@ import { equalBytes } from '../../base/bytes.js';
 import { promiseMs } from '../../base/timing.js';
 import type { PromiseRequest } from '../../gen/keychaindb/v1/chain.js';
 import { MemberState, type View } from '../../gen/keychaindb/v1/coordinator.js';
+import {
+  countsIn,
+  everyoneIn,
+  memberOf,
+  type Name,
+  nameKey,
+  sameName,
+  servesIn,
+} from '../../model/view.js';
 import type { NodeState } from './state.js';
 import type { Turn } from './turn.js';
-import { countsIn, everyoneIn, memberOf, type Name, nameKey, sameName, servesIn } from './views.js';
 
 /* How promises are asked for and given (R2–R5). read-lease.ts derives from them whether this node may read. */
 

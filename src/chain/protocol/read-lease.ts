@@ -1,5 +1,5 @@
+import { countsIn, isShort, nameKey, sameName, servesIn } from '../../model/view.js';
 import type { NodeState } from './state.js';
-import { countsIn, isShort, nameKey, sameName, servesIn } from './views.js';
 
 /*
  * Peer promises (R2–R5). X reads locally only while every other member that counts has promised, within

@@ -1,4 +1,5 @@
 import type { Member } from '../../gen/keychaindb/v1/coordinator.js';
+import { isTail, memberOf, type Name, sameName, servesIn, tailOf } from '../../model/view.js';
 import { type Ledger, type StagedVersion, stagedVersionsOf } from '../ledger/ledger.js';
 import { awaitsLossEntry, historyFromAfter } from './history.js';
 import { parkedReadsMax } from './limits.js';
@@ -8,7 +9,6 @@ import { hasReadLease } from './read-lease.js';
 import { answerReplicas, confirmTickets, isConfirmed, newestCommittable } from './replica-reads.js';
 import type { NodeState, WaitingRead } from './state.js';
 import type { Turn } from './turn.js';
-import { isTail, memberOf, type Name, sameName, servesIn, tailOf } from './views.js';
 
 /*
  * Reads (CRAQ §2.3, R4, R14, R20, R21). The core names a revision, and the shell reads the index at that revision.

@@ -1,9 +1,10 @@
 import type { EntryId } from '../../gen/keychaindb/v1/log.js';
+import { type Name, processIn, sameName, servesIn, servingOf } from '../../model/view.js';
 import { holds } from '../ledger/epoch-ranges.js';
 import { hasReadLease } from './read-lease.js';
 import type { NodeState, Replica, ReplicaQuery } from './state.js';
 import type { Turn } from './turn.js';
-import { type Name, nearestFirst, processIn, sameName, servesIn, servingOf } from './views.js';
+import { nearestFirst } from './views.js';
 
 /*
  * Strong reads at a replica: a node that is fed, and does not serve in the chain (R33).

@@ -5,11 +5,12 @@ import {
   MemberState,
   type NodeHeartbeat,
 } from '../../gen/keychaindb/v1/coordinator.js';
+import { fedOf, isShort, isTail, sameName, servesIn } from '../../model/view.js';
 import { hasCaughtUp, isFedSlowly } from './catch-up.js';
 import { healthOf } from './findings.js';
 import { isReplica } from './replica-reads.js';
 import type { NodeState } from './state.js';
-import { fedOf, isShort, isTail, predecessorOf, sameName, servesIn } from './views.js';
+import { predecessorOf } from './views.js';
 
 /** The heartbeat of this node for the coordinators (R9, R13). `join`: the node asks to be a member. */
 export function heartbeatOf(

@@ -1,12 +1,13 @@
 import { type Member, MemberState } from '../../gen/keychaindb/v1/coordinator.js';
 import type { EntryId } from '../../gen/keychaindb/v1/log.js';
 import { origin } from '../../log/event-log.js';
+import { isServing, sameName } from '../../model/view.js';
 import { holds } from '../ledger/epoch-ranges.js';
 import type { LogMark } from '../ledger/log-range.js';
 import { joinReport } from './report.js';
 import { isTight } from './space.js';
 import type { NodeState, SpareLink } from './state.js';
-import { sameName, successorOf } from './views.js';
+import { successorOf } from './views.js';
 
 /*
  * How much of its log a node keeps (R17). The log holds history. When history begins later, the node moves its base forward to
@@ -68,7 +69,7 @@ export function droppable(state: NodeState): LogMark | undefined {
 /** The SYNCING or JOINING member that this node feeds in the newest view, or is about to feed. */
 function fedBy({ seen, self }: NodeState): Member | undefined {
   const next = seen && successorOf(seen, self);
-  return next?.state === MemberState.SERVING ? undefined : next;
+  return isServing(next) ? undefined : next;
 }
 
 /** The follower needs the log after this index. */

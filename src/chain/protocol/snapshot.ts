@@ -2,6 +2,7 @@ import { assert } from '../../base/assert.js';
 import type { FollowDown } from '../../gen/keychaindb/v1/chain.js';
 import type { SnapshotBase, SnapshotChunk, TransferProgress } from '../../gen/keychaindb/v1/log.js';
 import { sameEntry } from '../../log/event-log.js';
+import { countsIn, servesIn } from '../../model/view.js';
 import { holds } from '../ledger/epoch-ranges.js';
 import type { Ledger } from '../ledger/ledger.js';
 import type { LogMark } from '../ledger/log-range.js';
@@ -10,7 +11,6 @@ import { closeUp, dropSpares, startOver } from './give-up.js';
 import { fallBehind } from './replica-reads.js';
 import { droppable } from './retention.js';
 import type { Turn } from './turn.js';
-import { countsIn, servesIn } from './views.js';
 
 /*
  * A member gets a base, and then the log after it, if its own log ends before the predecessor's log begins (R17). Until the whole

@@ -1,11 +1,11 @@
 import { MemberState, type NodeVitals, NoSpaceCause } from '../../gen/keychaindb/v1/coordinator.js';
 import { type LogRecord, writesOf } from '../../model/operations/records.js';
+import { countsIn, isHead, memberOf } from '../../model/view.js';
 import { closeUp, startOver } from './give-up.js';
 import { stagedBytesMax } from './limits.js';
 import type { Refusal } from './messages.js';
 import type { NodeState, Shortage, Space, SpaceReading } from './state.js';
 import type { Turn } from './turn.js';
-import { countsIn, isHead, memberOf } from './views.js';
 
 /*
  * R31: the head refuses writes that grow the data before any disk is full. A full disk is fatal for RocksDB, and all members fill in

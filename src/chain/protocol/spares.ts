@@ -1,5 +1,6 @@
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import { origin } from '../../log/event-log.js';
+import { type Name, sameName, servesIn, sparesOf } from '../../model/view.js';
 import { isFedSlowly } from './catch-up.js';
 import { isDamaged } from './disputes.js';
 import { feed } from './downstream.js';
@@ -9,7 +10,7 @@ import { isUpToDate } from './replica-reads.js';
 import { isDiskFull } from './space.js';
 import type { NodeState, ParkedHello } from './state.js';
 import type { Turn } from './turn.js';
-import { isSpareIn, type Name, sameName, servesIn, sourceOf, sparesOf } from './views.js';
+import { isSpareIn, sourceOf } from './views.js';
 
 /*
  * Which links spares keep (R32). The links themselves are those of the chain (upstream.ts, downstream.ts), with two differences: they

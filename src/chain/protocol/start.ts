@@ -3,6 +3,7 @@ import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { TransferProgress } from '../../gen/keychaindb/v1/log.js';
 import type { StoredFindings } from '../../gen/keychaindb/v1/store.js';
 import { type OperationLimits, operationLimitsDefault } from '../../model/operations/limits.js';
+import { everyoneIn, nameKey } from '../../model/view.js';
 import { emptyLedger } from '../ledger/fold.js';
 import type { Ledger } from '../ledger/ledger.js';
 import { everythingKept, type Kept, type LogBounds } from '../ledger/log-range.js';
@@ -12,7 +13,6 @@ import { logBoundsDefault, sessionSilenceMs } from './limits.js';
 import { newReplica } from './replica-reads.js';
 import { spaceAtStart } from './space.js';
 import type { NodeIdentity, NodeState, NodeTiming } from './state.js';
-import { everyoneIn, nameKey } from './views.js';
 
 /** The state that a process finds on its disk. */
 export interface Remembered {

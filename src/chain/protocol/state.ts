@@ -2,12 +2,12 @@ import type { Timing } from '../../base/timing.js';
 import type { Member, NoSpaceCause, View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { EntryId, TransferProgress } from '../../gen/keychaindb/v1/log.js';
 import type { OperationLimits } from '../../model/operations/limits.js';
+import type { Name } from '../../model/view.js';
 import type { Lease, Ledger } from '../ledger/ledger.js';
 import type { Kept, LogBounds } from '../ledger/log-range.js';
 import type { Comparison } from './comparison.js';
 import type { Findings } from './findings.js';
 import type { Evaluated, LeaseRequest, ReadRequest, Token } from './messages.js';
-import type { Name } from './views.js';
 
 export interface NodeIdentity extends Name {
   readonly storeId: Uint8Array;

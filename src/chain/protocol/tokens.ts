@@ -1,10 +1,10 @@
 import type { TokenUse } from '../../gen/keychaindb/v1/chain.js';
 import { levelOf } from '../../model/operations/records.js';
+import { isHead, servingOf } from '../../model/view.js';
 import type { Ledger } from '../ledger/ledger.js';
 import { tokensInEntryMax, tokensMax } from './limits.js';
 import { appendOwn } from './own-entry.js';
 import { type Turn, viewAsHead } from './turn.js';
-import { isHead, servingOf } from './views.js';
 
 /*
  * A token that is in use stays valid (R29). A node reports such tokens to the head, and the head prolongs them by an entry. Nothing

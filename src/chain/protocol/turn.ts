@@ -3,14 +3,13 @@ import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { LogPosition } from '../../gen/keychaindb/v1/kv.js';
 import type { EntryId } from '../../gen/keychaindb/v1/log.js';
 import type { LogBlock } from '../../log/block.js';
-import { whyShort } from '../../model/view.js';
+import { isHead, isShort, type Name, sameName, whyShort } from '../../model/view.js';
 import { decodeEntry, type StoreChanges } from '../ledger/fold.js';
 import type { ChainEvent } from './events.js';
 import { evolve } from './evolve.js';
 import type { ChainEffect } from './inputs.js';
 import type { Refusal, Token } from './messages.js';
 import type { NodeState } from './state.js';
-import { isHead, isShort, type Name, sameName } from './views.js';
 
 /** One step of the core. An event is applied as soon as it is decided, so that the next decision of the same step sees it. */
 export class Turn {

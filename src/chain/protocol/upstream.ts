@@ -2,6 +2,7 @@ import { assert } from '../../base/assert.js';
 import type { FollowUp } from '../../gen/keychaindb/v1/chain.js';
 import type { EntryId } from '../../gen/keychaindb/v1/log.js';
 import { type LogBlock, origin, sameEntry } from '../../log/event-log.js';
+import { isTail, sameName, servesIn } from '../../model/view.js';
 import { holds, idAt } from '../ledger/epoch-ranges.js';
 import { reconcileFollowers } from './downstream.js';
 import { closeDown, closeUp, startOver } from './give-up.js';
@@ -10,15 +11,7 @@ import { beginInstall, takeChunks } from './snapshot.js';
 import { isDiskFull, isTooFullToSync } from './space.js';
 import type { NodeState } from './state.js';
 import { headerTo, isForMe, type Turn } from './turn.js';
-import {
-  isSpareIn,
-  isTail,
-  predecessorOf,
-  sameName,
-  servesIn,
-  sourceOf,
-  syncsFrom,
-} from './views.js';
+import { isSpareIn, predecessorOf, sourceOf, syncsFrom } from './views.js';
 import {
   commitThroughKnown,
   commitWhatMay,

@@ -1,63 +1,17 @@
 import { equalBytes } from '../../base/bytes.js';
 import { type Member, MemberState, type View } from '../../gen/keychaindb/v1/coordinator.js';
-import { isShort, servingOf, sparesOf } from '../../model/view.js';
+import {
+  fedOf,
+  isHead,
+  isTail,
+  memberOf,
+  type Name,
+  sameName,
+  servingOf,
+  sparesOf,
+} from '../../model/view.js';
 
-export { isShort, servingOf, sparesOf };
-
-/** One incarnation of a node, not its machine: every start of a node has a new name. */
-export interface Name {
-  readonly id: string;
-  readonly incarnation: number;
-}
-
-export function nameKey(name: Name): string {
-  return `${name.id}/${name.incarnation}`;
-}
-
-export function sameName(a: Name, b: Name): boolean {
-  return a.id === b.id && a.incarnation === b.incarnation;
-}
-
-export function tailOf(view: View): Member | undefined {
-  let tail: Member | undefined;
-  for (const member of view.members) if (member.state === MemberState.SERVING) tail = member;
-  return tail;
-}
-
-/** The member that the tail feeds: SYNCING or JOINING, at most one (R9). */
-export function fedOf(view: View): Member | undefined {
-  return view.members.find(
-    (m) => m.state === MemberState.JOINING || m.state === MemberState.SYNCING,
-  );
-}
-
-export function joiningOf(view: View): Member | undefined {
-  return view.members.find((m) => m.state === MemberState.JOINING);
-}
-
-export function memberOf(view: View, name: Name): Member | undefined {
-  for (const member of view.members)
-    if (member.id === name.id && member.incarnation === name.incarnation) return member;
-  return undefined;
-}
-
-/** This process among the members or the others. */
-export function processIn(view: View | undefined, name: Name): Member | undefined {
-  return view && everyoneIn(view).find((member) => sameName(member, name));
-}
-
-/** Does this process count for promises in the view? SERVING and JOINING members do. */
-export function countsIn(view: View, name: Name): boolean {
-  const member = memberOf(view, name);
-  return (
-    member !== undefined &&
-    (member.state === MemberState.SERVING || member.state === MemberState.JOINING)
-  );
-}
-
-export function servesIn(view: View, name: Name): boolean {
-  return memberOf(view, name)?.state === MemberState.SERVING;
-}
+/* Who feeds whom in a view, and which views a node believes. */
 
 /** The member that sends entries to this process: the serving member before it; for the fed member, the tail. */
 export function predecessorOf(view: View, name: Name): Member | undefined {
@@ -114,18 +68,6 @@ export function sourceOf(view: View, name: Name, failures: number): Member | und
   return spares[Math.floor((place - belowRoots) / sparesPerSource)];
 }
 
-export function isHead(view: View, name: Name): boolean {
-  for (const member of view.members)
-    if (member.state === MemberState.SERVING)
-      return member.id === name.id && member.incarnation === name.incarnation;
-  return false;
-}
-
-export function isTail(view: View, name: Name): boolean {
-  const tail = tailOf(view);
-  return tail !== undefined && sameName(tail, name);
-}
-
 /** Epochs by which a view that a peer shows may be ahead. */
 const epochLeapMax = 4_096;
 
@@ -140,9 +82,4 @@ export function mayPeerShow(seen: View | undefined, view: View): boolean {
     seen.lineage === view.lineage &&
     view.epoch - seen.epoch <= epochLeapMax
   );
-}
-
-/** Every process that the view names, in members and others. */
-export function everyoneIn(view: View): readonly Member[] {
-  return [...view.members, ...view.others];
 }

@@ -6,6 +6,15 @@ import { origin } from '../../log/event-log.js';
 import { fingerprintOf, operationOf } from '../../model/operations/lookup.js';
 import type { AskedWrite } from '../../model/operations/operation.js';
 import { fingerprintOfRecord } from '../../model/operations/records.js';
+import {
+  isHead,
+  isShort,
+  isTail,
+  joiningOf,
+  type Name,
+  sameName,
+  servingOf,
+} from '../../model/view.js';
 import { holds } from '../ledger/epoch-ranges.js';
 import { outcomeOf } from '../ledger/fold.js';
 import type { Ledger, Session } from '../ledger/ledger.js';
@@ -26,7 +35,6 @@ import { afterCommit } from './read.js';
 import { hasReadLease } from './read-lease.js';
 import type { NodeState } from './state.js';
 import { notHead, type Turn, viewAsHead } from './turn.js';
-import { isHead, isShort, isTail, joiningOf, type Name, sameName, servingOf } from './views.js';
 import { forget, waitFor } from './waiting-writes.js';
 
 /*

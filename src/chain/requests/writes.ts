@@ -6,12 +6,12 @@ import { contentsOf, isCostly, needsOf, operationOf } from '../../model/operatio
 import type { AskedWrite } from '../../model/operations/operation.js';
 import { resultOf } from '../../model/operations/records.js';
 import type { Results } from '../../model/operations/results.js';
+import { isHead } from '../../model/view.js';
 import { contextBytes } from '../../rpc/streams/trace-context.js';
 import type { ToldOutcome } from '../ledger/fold.js';
 import type { ChainInput, Effect } from '../protocol/inputs.js';
 import { blockBytesMax, crowdedSilenceMs, stagedBytesMax } from '../protocol/limits.js';
 import type { WriteRequest } from '../protocol/messages.js';
-import { isHead } from '../protocol/views.js';
 import { DecisionState } from '../store/stored-state.js';
 import type { Pending, PendingRequests, RequestParts } from './pending.js';
 import { decideAt } from './reads.js';

@@ -7,6 +7,7 @@ import { blockPrefix, blocksBetween, rangeOfPrefix, versionPrefix } from '../../
 import type { EventLog, LogBlock } from '../../log/event-log.js';
 import type { Records } from '../../log/records.js';
 import { deletedRangesOf, leap } from '../../model/operations/records.js';
+import { servesIn } from '../../model/view.js';
 import { decodeEntry, emptyRevision, revisionOf } from '../ledger/fold.js';
 import type { Ledger } from '../ledger/ledger.js';
 import type { LogBounds, LogMark } from '../ledger/log-range.js';
@@ -15,7 +16,6 @@ import { logBoundsDefault } from '../protocol/limits.js';
 import { fillOf, isBaseDue, isWorthBase } from '../protocol/retention.js';
 import { canRewrite, isTight } from '../protocol/space.js';
 import type { NodeState } from '../protocol/state.js';
-import { servesIn } from '../protocol/views.js';
 import { chunkBytesMax, deleteRecords, readWholeBase, recordBase } from './base.js';
 import { BaseBuilder } from './base-builder.js';
 import { compactionShareDefault } from './limits.js';

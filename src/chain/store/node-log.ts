@@ -8,13 +8,13 @@ import type { EventLog } from '../../log/event-log.js';
 import type { EventStore } from '../../log/loop/loop.js';
 import type { Store } from '../../log/open-log.js';
 import type { Records, RecordWriter } from '../../log/records.js';
+import { servesIn } from '../../model/view.js';
 import { beginsAt } from '../ledger/epoch-ranges.js';
 import type { Ledger, StagedDeletion, StagedVersion } from '../ledger/ledger.js';
 import type { ChainEvent } from '../protocol/events.js';
 import { storedOf } from '../protocol/findings.js';
 import type { ChainEffect } from '../protocol/inputs.js';
 import type { NodeState } from '../protocol/state.js';
-import { servesIn } from '../protocol/views.js';
 import type { LogSummaries } from './log-summaries.js';
 import {
   findingsKey,

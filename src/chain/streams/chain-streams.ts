@@ -14,13 +14,13 @@ import {
 } from '../../log/event-log.js';
 import type { OfKind, Subscribers } from '../../log/loop/subscribers.js';
 import type { Records } from '../../log/records.js';
+import { countsIn, servingOf } from '../../model/view.js';
 import type { Channel, ChannelHandler, Dialer } from '../../rpc/streams/channel.js';
 import { pings } from '../../rpc/streams/pings.js';
 import { downMessage, feedEnd } from '../protocol/downstream.js';
 import type { ChainEffect, ChainInput } from '../protocol/inputs.js';
 import type { NodeState } from '../protocol/state.js';
 import { upMessage } from '../protocol/upstream.js';
-import { countsIn, servingOf } from '../protocol/views.js';
 import type { VersionStore } from '../store/version-store.js';
 import { FeedFaults } from './feed-faults.js';
 import { Forwarder } from './forwarder.js';

@@ -8,11 +8,10 @@ import {
   MemberState,
   type View,
 } from '../../gen/keychaindb/v1/coordinator.js';
-import { isServing } from '../../model/view.js';
+import { everyoneIn, fedOf, isServing, nameKey, servesIn } from '../../model/view.js';
 import type { Acceptor, Channel, Dialer } from '../../rpc/streams/channel.js';
 import { LinkHealth } from '../protocol/link-health.js';
 import type { NodeState } from '../protocol/state.js';
-import { everyoneIn, fedOf, nameKey, servesIn } from '../protocol/views.js';
 
 /** Fills a packet of any usual network, also a jumbo frame. */
 const padding = new Uint8Array(9_100);

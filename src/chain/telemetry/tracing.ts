@@ -7,6 +7,7 @@ import type { EntryId, Envelope, HopRecord, RequestId } from '../../gen/keychain
 import type { EventLog, LogBlock } from '../../log/event-log.js';
 import type { Store } from '../../log/open-log.js';
 import { revisionIn } from '../../model/operations/lookup.js';
+import { isHead, type Name, processIn, roleOf, sameName, servingOf } from '../../model/view.js';
 import { contextOf, isSampled, parentIdOf, traceIdOf } from '../../rpc/streams/trace-context.js';
 import {
   placeAttributes,
@@ -28,14 +29,7 @@ import {
 import { indexOf, revisionOf } from '../ledger/fold.js';
 import type { ChainEvent } from '../protocol/events.js';
 import type { NodeState } from '../protocol/state.js';
-import {
-  isHead,
-  isSpareIn,
-  type Name,
-  predecessorOf,
-  sameName,
-  servingOf,
-} from '../protocol/views.js';
+import { predecessorOf } from '../protocol/views.js';
 import type { Pending } from '../requests/pending.js';
 import { entryOfRevision } from '../store/entry-of-revision.js';
 import { HopStore } from './hop-store.js';
@@ -330,13 +324,8 @@ export class NodeTracing {
 export function placeIn(view: View, self: Name): Place {
   const serving = servingOf(view);
   const index = serving.findIndex((member) => sameName(member, self));
-  const last = serving.length - 1;
-  const predecessor = predecessorOf(view, self)?.id ?? '';
-  if (isSpareIn(view, self))
-    return { epoch: view.epoch, position: 0, role: 'replica', predecessor };
-  if (index < 0) {
-    return { epoch: view.epoch, position: serving.length + 1, role: 'joining', predecessor };
-  }
-  const role = last === 0 ? 'only' : index === 0 ? 'head' : index === last ? 'tail' : 'middle';
-  return { epoch: view.epoch, position: index + 1, role, predecessor };
+  const own = processIn(view, self);
+  const role = (own && roleOf(own, view)) || 'joining';
+  const position = role === 'replica' ? 0 : index < 0 ? serving.length + 1 : index + 1;
+  return { epoch: view.epoch, position, role, predecessor: predecessorOf(view, self)?.id ?? '' };
 }

@@ -3,7 +3,6 @@ import { closeSync, createReadStream, fstatSync, openSync, writeFileSync } from 
 import { mkdir, rename, stat, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { text as textOfStream } from 'node:stream/consumers';
-import { isReplica } from '../../api/status/participants.js';
 import { type Cancel, pause, systemClock } from '../../base/clock.js';
 import { isReason, isUnanswered, KeychainError } from '../../base/errors.js';
 import { recordLevelKnown } from '../../base/record-level.js';
@@ -17,6 +16,7 @@ import {
   MemberState,
   type View,
 } from '../../gen/keychaindb/v1/coordinator.js';
+import { isReplica, servingOf } from '../../model/view.js';
 import { Connections } from '../../net/dial/connections.js';
 import { dialGrpc } from '../../net/dial/legacy.js';
 import { freePorts } from '../../net/socket/free-ports.js';
@@ -233,10 +233,7 @@ class Demo {
       let most = 0;
       let furthest = 0;
       const look = (view: View): void => {
-        const serving = [
-          ...view.members.filter((m) => m.state === MemberState.SERVING),
-          ...view.others.filter(isReplica),
-        ];
+        const serving = [...servingOf(view), ...view.others.filter(isReplica)];
         // A node that is being synced is progress, too.
         const steps = [...view.members, ...view.others].reduce(
           (sum, m) => sum + stepsIn.indexOf(m.state) + 1,

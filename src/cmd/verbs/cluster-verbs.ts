@@ -4,7 +4,7 @@ import type { ChangeOptions, KeychainClient } from '../../client/client.js';
 import { targetCopies } from '../../coordinator/registry/min-copies.js';
 import { encodeSnapshot, saveNew } from '../../copy/backup/cluster-snapshot.js';
 import type { CoordinatorStatus, View } from '../../gen/keychaindb/v1/coordinator.js';
-import { MemberState } from '../../gen/keychaindb/v1/coordinator.js';
+import { servingOf } from '../../model/view.js';
 import { removeServer } from '../../rpc/retry/remove-server.js';
 import { stateName } from '../../telemetry/view-spans.js';
 import type { FlagsOf } from '../flags/command.js';
@@ -298,7 +298,7 @@ function minimumNow(view: View): string {
 }
 
 function copiesLeft({ members }: View): string {
-  const serving = members.filter((m) => m.state === MemberState.SERVING);
+  const serving = servingOf({ members });
   const [only] = serving;
   if (serving.length !== 1 || only === undefined) {
     return `${serving.length} copies of the data are left`;
@@ -312,7 +312,7 @@ async function printMembers(client: KeychainClient, _: object, flags: ClientFlag
 }
 
 function membersTable({ members, others }: View): string {
-  const serving = members.filter((m) => m.state === MemberState.SERVING);
+  const serving = servingOf({ members });
   const rows = [...members, ...others].map((m) => {
     const roles = [
       m === serving[0] && 'head',

@@ -4,7 +4,7 @@ import { KeychainError } from '../../base/errors.js';
 import { systemRandom } from '../../base/random.js';
 import { say } from '../../base/terminal-text.js';
 import type { GetTraceResponse, KeychainClient, PutResponse } from '../../client/client.js';
-import { MemberState } from '../../gen/keychaindb/v1/coordinator.js';
+import { servingOf } from '../../model/view.js';
 import { contextOf, formatTraceparent, parseTraceId } from '../../rpc/streams/trace-context.js';
 import { jaegerJson } from '../../telemetry/jaeger-json.js';
 import { logLevels } from '../../telemetry/log-levels.js';
@@ -82,7 +82,7 @@ export async function drawPut(
     },
   );
   const { members } = await client.members();
-  const serving = members.filter((m) => m.state === MemberState.SERVING).length;
+  const serving = servingOf({ members }).length;
   const { spans, silent } = await wholeTrace(client, id, serving);
   if (output === 'json') print(jaegerJson([own, ...spans]));
   else {

@@ -6,7 +6,7 @@ import {
   type NodeHeartbeat,
   type View,
 } from '../../gen/keychaindb/v1/coordinator.js';
-import { isEligible, isShort, servingOf } from '../../model/view.js';
+import { fedOf, isEligible, isShort, servingOf } from '../../model/view.js';
 import { isUnreadable } from './evidence.js';
 import { heldForMs } from './flapping.js';
 import { copiesToKeep } from './limits.js';
@@ -179,7 +179,7 @@ export function noteJoins({ failedJoins }: DetectorState, before: View, after: V
     servingOf(view)
       .map(({ id, incarnation }) => `${id}/${incarnation}`)
       .join();
-  const fed = before.members.find(({ state }) => state !== MemberState.SERVING);
+  const fed = fedOf(before);
   if (names(before) !== names(after)) failedJoins.clear();
   else if (fed !== undefined && !after.members.some(({ id }) => id === fed.id)) {
     failedJoins.set(fed.id, (failedJoins.get(fed.id) ?? 0) + 1);

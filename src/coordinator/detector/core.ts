@@ -1,15 +1,14 @@
 import { unreachable } from '../../base/assert.js';
 import { noBytes } from '../../base/bytes.js';
 import type { Timing } from '../../base/timing.js';
-import {
-  type CoordinatorPush,
-  MemberState,
-  type NodeHeartbeat,
-  type RegistryCommand,
-  type View,
+import type {
+  CoordinatorPush,
+  NodeHeartbeat,
+  RegistryCommand,
+  View,
 } from '../../gen/keychaindb/v1/coordinator.js';
 import type { Decision } from '../../log/loop/loop.js';
-import { servingOf } from '../../model/view.js';
+import { isServing, servingOf } from '../../model/view.js';
 import type { ProbeAnswer } from '../../rpc/streams/probe.js';
 import { highestIncarnation } from '../registry/registry-state.js';
 import { noteJoins } from './admission.js';
@@ -279,7 +278,7 @@ function judgeSpeeds({ state, known, now, effects }: Turn): void {
   detector.slow.judge(view, detector.heard, patientTiming(view, detector, timing, now), now);
   if (!known.isLeader || state.isProposing || now - state.handedOverAt < handOverAgainMs) return;
   const own = [...view.members, ...view.others].find(({ address }) => address === known.address);
-  if (own === undefined || own.state === MemberState.SERVING) return;
+  if (own === undefined || isServing(own)) return;
   const hasBadLink = linksTo(servingOf(view), detector.heard.get(own.id)?.beat).some(hasFailed);
   if (!detector.slow.isOnProbation(own.id) && !hasBadLink) return;
   state.handedOverAt = now;

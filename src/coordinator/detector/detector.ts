@@ -8,7 +8,15 @@ import {
   type RegistryCommand,
   type View,
 } from '../../gen/keychaindb/v1/coordinator.js';
-import { isEligible, isShort, mayReinstate } from '../../model/view.js';
+import {
+  fedOf,
+  isAwaited,
+  isEligible,
+  isServing,
+  isShort,
+  mayReinstate,
+  servingOf,
+} from '../../model/view.js';
 import { isChainFull, mayShareAddress, whyFull } from '../registry/member-name.js';
 import { highestIncarnation, type RegistryState } from '../registry/registry-state.js';
 import { Admission } from './admission.js';
@@ -83,7 +91,7 @@ export function isSteady(view: View, state: DetectorState, timing: Timing, now: 
     const heard = state.heard.get(member.id);
     if (heard === undefined || now - heard.at >= 2 * timing.heartbeatMs) return false;
     const { incarnation, activeEpoch, silentPeers, stuckMs, damage, outlier } = heard.beat;
-    const serves = member.state === MemberState.SERVING && incarnation === member.incarnation;
+    const serves = isServing(member) && incarnation === member.incarnation;
     const isConnected = silentPeers.length === 0 && !state.probes.hasEnded(member);
     const isQuiet = stuckMs < timing.heartbeatMs && damage === '' && outlier === '';
     const isWell = serves && activeEpoch === view.epoch && isConnected && isQuiet;
@@ -116,7 +124,7 @@ class Look {
     this.#state = state;
     this.#timing = timing;
     this.#now = now;
-    this.#serving = registry.view.members.filter((m) => m.state === MemberState.SERVING);
+    this.#serving = servingOf(registry.view);
     this.#isServed = this.#serving.some((m) => this.#hears(m));
     this.#links = new BadLinks(
       registry.view,
@@ -300,8 +308,7 @@ class Look {
    */
   #doubtsSilenceOf(member: Member, silentMs: number): boolean {
     const { detectionMs, readLeaseMs } = this.#timing;
-    if (member.state !== MemberState.SERVING || silentMs >= vouchedDetections * detectionMs)
-      return false;
+    if (!isServing(member) || silentMs >= vouchedDetections * detectionMs) return false;
     if (this.#links.isAnyKnown && silentMs < doubtedDetections * detectionMs) return true;
     const peers = this.#serving.flatMap(
       (m) => (this.#hears(m) && this.#state.heard.get(m.id)) || [],
@@ -389,8 +396,8 @@ class Look {
     }
     for (const [by, peers] of complaints) {
       for (const of of peers) {
-        const isServing = this.#serving.some(({ id }) => id === of);
-        const guilty = isServing && !isConfirmed(complaints, of, by) ? by : of;
+        const serves = this.#serving.some(({ id }) => id === of);
+        const guilty = serves && !isConfirmed(complaints, of, by) ? by : of;
         named.set(guilty, (named.get(guilty) ?? 0) + 1);
       }
     }
@@ -413,8 +420,7 @@ class Look {
       }
     }
     if (worst === undefined) return undefined;
-    const isServing = worst.state === MemberState.SERVING;
-    return this.#evictSilent(isServing ? this.#links.worseEnd(worst) : worst);
+    return this.#evictSilent(isServing(worst) ? this.#links.worseEnd(worst) : worst);
   }
 
   /** Evicts a member with a disk that hangs: it still sends heartbeats, but no write is committed while it is in the chain. */
@@ -431,12 +437,10 @@ class Look {
   slowMember(): RegistryCommand | undefined {
     const { members, others } = this.#registry.view;
     const { slow } = this.#state;
-    const counts = ({ state }: Member): boolean =>
-      state === MemberState.SERVING || state === MemberState.JOINING;
-    const member = members.findLast((m) => counts(m) && slow.isConvicted(m.id));
+    const member = members.findLast((m) => isAwaited(m) && slow.isConvicted(m.id));
     if (member === undefined || !this.#canSpare(member)) return undefined;
     const isOut = (m: Member): boolean =>
-      !counts(m) && !m.spare && this.#hears(m) && slow.isOnProbation(m.id);
+      !isAwaited(m) && !m.spare && this.#hears(m) && slow.isOnProbation(m.id);
     return [...members, ...others].some(isOut) ? undefined : this.#evict(member);
   }
 
@@ -486,7 +490,7 @@ class Look {
 
   /** Nobody feeds a SYNCING or JOINING member while no serving one is heard. It goes back to waiting, where `chain recover` can use it. */
   strandedMember(): RegistryCommand | undefined {
-    const fed = this.#registry.view.members.find((m) => m.state !== MemberState.SERVING);
+    const fed = fedOf(this.#registry.view);
     if (this.#isServed || fed === undefined || !this.#hears(fed)) return undefined;
     // This coordinator may only have been deaf itself, or have just begun to listen.
     const heardAt = this.#serving.map(({ id, incarnation }) => {
@@ -509,7 +513,7 @@ class Look {
   /** R9: feeds the best waiting node, or makes room for it. */
   nextToSync(): RegistryCommand | undefined {
     if (!this.#isServed) return undefined;
-    const fed = this.#registry.view.members.find((m) => m.state !== MemberState.SERVING);
+    const fed = fedOf(this.#registry.view);
     if (fed !== undefined) return this.#admission.isInTheWay(fed) ? this.#evict(fed) : undefined;
     const next = this.#admission.next();
     return next && this.#change('startSync', next);

@@ -3,11 +3,11 @@ import { firstReleaseWith } from '../../base/legacy.js';
 import {
   type DisputeStatus,
   type Member,
-  MemberState,
   type NodeHeartbeat,
   Standing,
   type View,
 } from '../../gen/keychaindb/v1/coordinator.js';
+import { isServing, servingOf } from '../../model/view.js';
 import { outliersOfOlder } from './legacy.js';
 
 /* Which store is given up, and on what evidence (R18). A node weighs the evidence itself, and reports only its own store. */
@@ -31,7 +31,7 @@ function disputesOf(beat: NodeHeartbeat | undefined, standing: Standing): readon
 
 /** The member to evict; undefined if there is none, or if no sound serving member would be left to resync it from. */
 export function memberToResync(view: View, beatOf: BeatOf): Member | undefined {
-  const serving = view.members.filter(({ state }) => state === MemberState.SERVING);
+  const serving = servingOf(view);
   const upheldAgainst = serving
     .map(beatOf)
     .filter(isSound)
@@ -61,7 +61,7 @@ export function isUpheld(beat: NodeHeartbeat | undefined): boolean {
 export function whyNotChosen(view: View, id: string, beatOf: BeatOf): KeychainError | undefined {
   const refused = (message: string): KeychainError =>
     new KeychainError('CONDITION_FAILED', `${message}; nothing was changed`);
-  const member = view.members.find((m) => m.id === id && m.state === MemberState.SERVING);
+  const member = view.members.find((m) => m.id === id && isServing(m));
   const beat = member && beatOf(member);
   if (beat === undefined) {
     const remedy = 'start it; a replica serves once `keychaindb chain length` has room for it';

@@ -1,4 +1,5 @@
 import { type Member, MemberState, type View } from '../../gen/keychaindb/v1/coordinator.js';
+import { isServing, servingOf } from '../../model/view.js';
 import { heldMsFirst, heldMsMax, servedMs } from './limits.js';
 
 /** How often a node has lost its place, by a coordinator's clock; volatile. */
@@ -36,7 +37,7 @@ export function noteView(
       flaps.set(id, afterLoss(flap, before.members.find((m) => m.id === id)?.state, now));
     }
     const present = flaps.get(id);
-    const serves = after.members.some((m) => m.id === id && m.state === MemberState.SERVING);
+    const serves = after.members.some((m) => m.id === id && isServing(m));
     if (present === undefined || serves === (present.servingSince !== undefined)) continue;
     flaps.set(id, { ...present, servingSince: serves ? now : undefined, mayStartOver: true });
   }
@@ -48,7 +49,7 @@ function afterLoss(flap: Flap | undefined, state: MemberState | undefined, now: 
     return { ...flap, mayStartOver: false };
   const isForgiven = flap?.servingSince !== undefined && now - flap.servingSince >= servedMs;
   const times = isForgiven ? 1 : (flap?.times ?? 0) + 1;
-  const mayStartOver = flap?.mayStartOver ?? state === MemberState.SERVING;
+  const mayStartOver = flap?.mayStartOver ?? (state !== undefined && isServing({ state }));
   return { times, at: now, servingSince: undefined, mayStartOver };
 }
 
@@ -60,7 +61,7 @@ function isLost(before: View, after: View, id: string, heard: number | undefined
   if (next?.drained === true || heard === undefined) return false;
   if (heard !== was?.incarnation && heard !== next?.incarnation) return false;
   // A spare that makes room for a member has done nothing wrong.
-  const serving = before.members.filter((m) => m.state === MemberState.SERVING);
+  const serving = servingOf(before);
   if (was?.spare === true && before.length > 0 && serving.length > before.length) return false;
   if (was !== undefined) {
     const stays = after.members.some((m) => is(m) && m.incarnation === was.incarnation);

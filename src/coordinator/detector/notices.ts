@@ -6,6 +6,7 @@ import {
   MemberState,
   type NodeHeartbeat,
 } from '../../gen/keychaindb/v1/coordinator.js';
+import { isServing } from '../../model/view.js';
 import { whyFull, wrongMember } from '../registry/member-name.js';
 import { highestIncarnation, type RegistryState } from '../registry/registry-state.js';
 import { isSameProcess } from './legacy.js';
@@ -99,7 +100,7 @@ export function whyNameTaken(
   const timing = patientTiming();
   const holder = state.heard.get(id);
   // The chain waits for this member, which is back at its address: a copy that took the name meanwhile does not keep it.
-  const isAwaited = registered?.state === MemberState.SERVING && registered.address === address;
+  const isAwaited = isServing(registered) && registered?.address === address;
   if (isAwaited && holder?.beat.incarnation !== registered.incarnation) return '';
   if (holder === undefined) {
     // This coordinator has just started, and the registered process may not have come yet.

@@ -1,9 +1,5 @@
-import {
-  MemberState,
-  type NodeHeartbeat,
-  type RegistryCommand,
-  type View,
-} from '../../gen/keychaindb/v1/coordinator.js';
+import type { NodeHeartbeat, RegistryCommand, View } from '../../gen/keychaindb/v1/coordinator.js';
+import { isServing } from '../../model/view.js';
 import {
   joinProgress,
   lacks,
@@ -36,7 +32,7 @@ export function nothingHeard(): HeardProgress {
 export function hearProgress(heard: HeardProgress, view: View, beat: NodeHeartbeat): void {
   const { id, incarnation, lineage, watermark = noProgress.committed, servedEpoch } = beat;
   const sender = view.members.find((m) => m.id === id && m.incarnation === incarnation);
-  if (sender?.state !== MemberState.SERVING || lineage !== view.lineage) return;
+  if (!isServing(sender) || lineage !== view.lineage) return;
   if (heard.lineage !== lineage) Object.assign(heard, { lineage, progress: noProgress });
   const { committed, served } = heard.progress;
   // Most heartbeats say nothing new.
@@ -84,7 +80,7 @@ export function noteProgress(
   if (!isNews) return undefined;
   const isNewView =
     heard.notedEpoch !== view.epoch &&
-    view.members.every((m) => m.state !== MemberState.SERVING || served.get(m.id) === view.epoch);
+    view.members.every((m) => !isServing(m) || served.get(m.id) === view.epoch);
   if (!isNewView && now - heard.notedAt < noteEveryMs) return undefined;
   heard.notedAt = now;
   heard.notedEpoch = view.epoch;

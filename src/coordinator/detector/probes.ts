@@ -1,5 +1,6 @@
 import type { Timing } from '../../base/timing.js';
-import { type Member, MemberState, type View } from '../../gen/keychaindb/v1/coordinator.js';
+import type { Member, View } from '../../gen/keychaindb/v1/coordinator.js';
+import { isServing } from '../../model/view.js';
 import type { ProbeAnswer } from '../../rpc/streams/probe.js';
 
 /** A process that is probed: its kernel is asked whether the process is there. All times are monotonic milliseconds. */
@@ -48,9 +49,7 @@ export class Probes {
    */
   due({ members }: View, { heartbeatMs }: Timing, now: number): readonly Probed[] {
     const isGone = members.some((m) => this.goneSince(m, heartbeatMs) <= now);
-    const asked = members.filter(
-      (m) => this.hasEnded(m) || (isGone && m.state === MemberState.SERVING),
-    );
+    const asked = members.filter((m) => this.hasEnded(m) || (isGone && isServing(m)));
     return asked.map((m) => this.#of(m)).filter(({ probedAt }) => now - probedAt >= heartbeatMs);
   }
 

@@ -1,12 +1,12 @@
 import { slowMemberMsDefault, type Timing } from '../../base/timing.js';
-import {
-  type Member,
-  MemberState,
-  type NodeHeartbeat,
-  type NodeVitals,
-  type Slowness,
-  type View,
+import type {
+  Member,
+  NodeHeartbeat,
+  NodeVitals,
+  Slowness,
+  View,
 } from '../../gen/keychaindb/v1/coordinator.js';
+import { isServing, servingOf } from '../../model/view.js';
 
 /*
  * R13: finds a member that is much slower than its peers. A write waits for every serving member, so one sick server slows all.
@@ -84,8 +84,8 @@ export class SlowMembers {
     const all = [...view.members, ...view.others];
     for (const id of this.#standings.keys()) if (!all.some((m) => m.id === id)) this.pardon(id);
     const measured = all.flatMap((member) => measure(member, heard, timing, now) ?? []);
-    const serving = measured.filter(({ member }) => member.state === MemberState.SERVING);
-    if (serving.length < view.members.filter((m) => m.state === MemberState.SERVING).length) return;
+    const serving = measured.filter(({ member }) => isServing(member));
+    if (serving.length < servingOf(view).length) return;
     for (const own of measured) {
       const isHung = Math.min(own.heard.beat.stuckMs, own.vitals.syncMs) >= hungMs;
       if (!isSecond && !isHung) continue;
@@ -99,7 +99,7 @@ export class SlowMembers {
       const hangsAlone = isHung && finding.cause === 'disk' && haveSynced(peers);
       const isCertain = hangsAlone || finding.cause === 'pauses';
       // A new member that catches up works harder than the others.
-      const isFair = own.member.state === MemberState.SERVING || this.findingOf(own.member.id);
+      const isFair = isServing(own.member) || this.findingOf(own.member.id);
       if (isCertain || (isSecond && isFair)) this.#slowSecond(own, finding, isCertain, timing, now);
     }
   }
@@ -109,7 +109,7 @@ export class SlowMembers {
     if (standing === undefined) return;
     // An idle disk proves nothing. But a serving member syncs only for writes, and would be named for as long as none comes.
     if (standing.finding.cause === 'disk' && !vitals.syncIsRecent) {
-      const isStale = member.state === MemberState.SERVING && now - standing.foundAt > findingMs;
+      const isStale = isServing(member) && now - standing.foundAt > findingMs;
       if (isStale) [standing.score, standing.secondsLeft] = [0, 0];
       return;
     }
@@ -199,16 +199,16 @@ function compare(
     probationSeconds: 0,
   });
   // Nobody asks a member outside the chain for promises, so its heartbeats show how well it answers.
-  const isServing = own.member.state === MemberState.SERVING;
+  const serves = isServing(own.member);
   const answerMsOf = (each: Measured): number =>
-    isServing ? roundTripMs(each, serving) : Math.max(0, each.heard.gap.ms - heartbeatMs);
+    serves ? roundTripMs(each, serving) : Math.max(0, each.heard.gap.ms - heartbeatMs);
   const othersMs = Math.max(...peers.flatMap((each) => [each.vitals.syncPeakMs, answerMsOf(each)]));
   if (pauses >= pausesMax && peers.every(({ vitals }) => vitals.pauses === 0)) {
     return found('pauses', own.vitals.pauseMs, othersMs);
   }
   // A process that works through long turns sees a sync end one turn late, and needs up to three turns for an answer.
   const turnMs = busy ? tickGapMs : 0;
-  const isComparable = !isServing || haveSynced(peers);
+  const isComparable = !serves || haveSynced(peers);
   const diskMs = own.vitals.syncIsRecent && isComparable && !throttled ? syncMs - turnMs : 0;
   // Ticks are a quarter of a heartbeat interval apart without any work. Counted three times, that would hide a retransmission.
   const answerMs = answerMsOf(own) - 3 * Math.max(0, turnMs - heartbeatMs / 4);
@@ -227,11 +227,7 @@ function isUndecided(
   timing: Timing,
 ): boolean {
   const usualMs = Math.max(...peers.map((each) => each.vitals.syncMs));
-  return (
-    member.state === MemberState.SERVING &&
-    vitals.syncIsRecent &&
-    isFarAbove(vitals.syncMs, usualMs, timing)
-  );
+  return isServing(member) && vitals.syncIsRecent && isFarAbove(vitals.syncMs, usualMs, timing);
 }
 
 function isFarAbove(delayMs: number, othersMs: number, { slowMemberMs }: Timing): boolean {

@@ -6,7 +6,7 @@ import {
   type NodeStatus,
   type View,
 } from '../../gen/keychaindb/v1/coordinator.js';
-import { mayReinstate } from '../../model/view.js';
+import { fedOf, isServing, mayReinstate, servingOf } from '../../model/view.js';
 import type { RegistryState } from '../registry/registry-state.js';
 import { heldForMs } from './flapping.js';
 import { releaseOf } from './legacy.js';
@@ -27,12 +27,12 @@ export function shownView(
   const { view } = registry;
   const patient = patientTiming(view, detector, timing, now);
   const hears = (m: Member): boolean => isHeard(detector, m, patient, now);
-  const isServed = view.members.some((m) => m.state === MemberState.SERVING && hears(m));
+  const isServed = view.members.some((m) => isServing(m) && hears(m));
   // Silence is no evidence until living nodes have had time to connect: LASTSRV would advise people to give up data.
   const isEarly = hasJustStarted(detector, timing, now);
   const shown = (m: Member): Member => {
     if (isEarly && !hears(m)) return m;
-    if (m.state === MemberState.SERVING) {
+    if (isServing(m)) {
       return isServed ? m : { ...m, state: MemberState.LASTSRV };
     }
     if (!hears(m)) return { ...m, state: MemberState.OFFLINE };
@@ -52,7 +52,7 @@ function whyWaits(
   const { id, drained, spare } = member;
   const { view } = registry;
   const held = heldForMs(detector.flaps, id, now);
-  const serving = view.members.filter((m) => m.state === MemberState.SERVING);
+  const serving = servingOf(view);
   if (drained) return 'drained: it is admitted when it is restarted, or added again';
   if (held > 0 && serving.length >= copiesToKeep(view)) {
     const times = detector.flaps.get(id)?.times ?? 0;
@@ -74,8 +74,8 @@ export function whyNotFed(
   if (!readsRecords(state, member, view)) {
     return `its program is older than records of the chain: start ${member.id} with the program of the other nodes`;
   }
-  const serving = view.members.filter((m) => m.state === MemberState.SERVING);
-  const fed = view.members.find((m) => m.state !== MemberState.SERVING);
+  const serving = servingOf(view);
+  const fed = fedOf(view);
   if (serving.length > 0 && !serving.some((m) => isHeard(state, m, timing, now))) {
     const why = mayReinstate(view, member) ? olderCopy(registry, state, member) : '';
     return why === ''
@@ -100,7 +100,7 @@ export function whyNotRecovered(
   id: string,
 ): string {
   const { view } = registry;
-  const serving = view.members.filter((m) => m.state === MemberState.SERVING);
+  const serving = servingOf(view);
   const isDone = view.lineage > 1 && serving.length === 1 && serving[0]?.id === id;
   const living = serving.filter((m) => isHeard(state, m, timing, now));
   if (living.length > 0 && !isDone) {

@@ -1,5 +1,5 @@
-import { type Member, MemberState, type View } from '../../gen/keychaindb/v1/coordinator.js';
-import { servingOf } from '../../model/view.js';
+import type { Member, View } from '../../gen/keychaindb/v1/coordinator.js';
+import { isServing, servingOf } from '../../model/view.js';
 import type { RegistryState } from '../registry/registry-state.js';
 import { copiesToKeep } from './limits.js';
 import { whyOlderCopy } from './older-copy.js';
@@ -23,8 +23,7 @@ export function olderCopy(registry: RegistryState, state: DetectorState, { id }:
  * then an eviction would gain nothing.
  */
 export function lacksRoom(state: DetectorState, member: Member, view: View): boolean {
-  const hasPlenty = (m: Member): boolean =>
-    m.state === MemberState.SERVING && roomShareOf(state, m) >= plenty;
+  const hasPlenty = (m: Member): boolean => isServing(m) && roomShareOf(state, m) >= plenty;
   return (
     roomShareOf(state, member) < 1 / 8 &&
     view.members.filter(hasPlenty).length >= copiesToKeep(view)

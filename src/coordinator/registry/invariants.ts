@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.js';
 import { type Member, MemberState, type View } from '../../gen/keychaindb/v1/coordinator.js';
-import { isShort, servingOf } from '../../model/view.js';
+import { isFed, isServing, isShort, servingOf } from '../../model/view.js';
 
 /** Invariant 11 of docs/protocol.md: what a view is, and what one change may do to it. */
 export function assertView(before: View, after: View): void {
@@ -8,7 +8,7 @@ export function assertView(before: View, after: View): void {
   const check = (holds: boolean, invariant: string): void =>
     assert(holds, invariant, { before: before.epoch, epoch });
   const serving = servingOf(after);
-  const fed = members.filter((m) => m.state !== MemberState.SERVING);
+  const fed = members.filter(isFed);
   check(members.length === 0 || serving.length > 0, 'a chain has a serving member');
   check(fed.length <= 1, 'one member at a time is SYNCING or JOINING');
   check(
@@ -29,7 +29,7 @@ export function assertView(before: View, after: View): void {
   for (const member of serving) {
     const was = before.members.find((m) => isSame(m, member));
     const promoted = was?.state === MemberState.JOINING;
-    const stayed = was?.state === MemberState.SERVING;
+    const stayed = isServing(was);
     const reinstated = was === undefined && after.members.length === 1;
     assert(promoted || stayed || reinstated, 'SERVING comes only from JOINING, or by R10', {
       id: member.id,

@@ -20,7 +20,7 @@ import {
   type SetMinCopiesRequest,
   type View,
 } from '../../gen/keychaindb/v1/coordinator.js';
-import { isShort, mayReinstate, servingOf } from '../../model/view.js';
+import { isFed, isServing, isShort, mayReinstate, servingOf } from '../../model/view.js';
 import { mayShareAddress } from './member-name.js';
 import { intendedMembers, withMinCopies } from './min-copies.js';
 import {
@@ -137,7 +137,7 @@ function stale({ view }: RegistryState, expectedEpoch: number): RegistryDecision
 }
 
 function isOnlyServing(members: readonly Member[], id: string): boolean {
-  const serving = members.filter((m) => m.state === MemberState.SERVING);
+  const serving = servingOf({ members });
   return serving.length === 1 && serving[0]?.id === id;
 }
 
@@ -221,7 +221,7 @@ function drainMember(state: RegistryState, command: DrainMemberRequest): Registr
 function reorderChain(state: RegistryState, command: ReorderChainRequest): RegistryDecision {
   const { ids, expectedEpoch } = command;
   const { members } = state.view;
-  const serving = members.filter((m) => m.state === MemberState.SERVING);
+  const serving = servingOf({ members });
   const wrong = wrongOrder(ids, serving);
   if (wrong !== '') {
     const order = serving.map((m) => m.id).join(' ');
@@ -230,7 +230,7 @@ function reorderChain(state: RegistryState, command: ReorderChainRequest): Regis
   if (serving.every((m, place) => m.id === ids[place])) return isSo;
   if (isStale(state, expectedEpoch)) return stale(state, expectedEpoch);
   const ordered = ids.flatMap((id) => serving.filter((m) => m.id === id));
-  const fed = members.filter((m) => m.state !== MemberState.SERVING);
+  const fed = members.filter(isFed);
   return changed(state, { members: [...ordered, ...fed] });
 }
 
@@ -254,7 +254,7 @@ function recoverChain(state: RegistryState, command: RecoverChainRequest): Regis
   const { id, lostIds, expectedEpoch } = command;
   const { view } = state;
   const { members, others } = view;
-  const serving = members.filter((m) => m.state === MemberState.SERVING);
+  const serving = servingOf({ members });
   // All coordinators must decide alike, and at record level 0 some know of no older copies.
   const mayBeOlder = view.records > 0;
   const isBack = mayBeOlder ? others.some((m) => m.id === id) : lostIds.includes(id);
@@ -263,8 +263,8 @@ function recoverChain(state: RegistryState, command: RecoverChainRequest): Regis
   const member = others.find((m) => m.id === id);
   if (member === undefined || member.state !== MemberState.WAITING) {
     const inChain = members.find((m) => m.id === id);
-    const isFed = inChain !== undefined && inChain.state !== MemberState.SERVING;
-    const remedy = isFed
+    const syncs = inChain !== undefined && isFed(inChain);
+    const remedy = syncs
       ? 'it has begun to sync, so try again in a few seconds'
       : 'start it, or start it again';
     const message =
@@ -402,7 +402,7 @@ function startSync(state: RegistryState, name: MemberName): RegistryDecision {
   }
   if (member.drained && !isShort(state.view))
     return refused('BAD_REQUEST', `${name.id} is drained`);
-  if (members.length === 0 || members.some((m) => m.state !== MemberState.SERVING)) {
+  if (members.length === 0 || members.some((m) => !isServing(m))) {
     return refused('BAD_REQUEST', 'another member is joining, or none serves');
   }
   if (members.some((m) => m.id === name.id)) {

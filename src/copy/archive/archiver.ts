@@ -4,7 +4,6 @@ import type { Random } from '../../base/random.js';
 import { RareNotice } from '../../base/rare-notice.js';
 import { fillOf } from '../../chain/protocol/retention.js';
 import { isTight } from '../../chain/protocol/space.js';
-import { servingOf } from '../../chain/protocol/views.js';
 import {
   type ArchiveProgressResponse,
   ArchiveService,
@@ -14,6 +13,7 @@ import {
 import type { ArchiveVitals, Member, View } from '../../gen/keychaindb/v1/coordinator.js';
 import { ServerService } from '../../gen/keychaindb/v1/server.js';
 import type { Store } from '../../log/open-log.js';
+import { servingOf } from '../../model/view.js';
 import { type Method, unary } from '../../rpc/method.js';
 import type { Network } from '../../rpc/network.js';
 import type { Logger } from '../../telemetry/log.js';

@@ -1,7 +1,7 @@
 import { KeychainError } from '../../base/errors.js';
-import { servingOf } from '../../chain/protocol/views.js';
 import type { ArchiveProgressResponse } from '../../gen/keychaindb/v1/archive.js';
 import type { Member } from '../../gen/keychaindb/v1/coordinator.js';
+import { servingOf } from '../../model/view.js';
 import type { Archive } from './archive.js';
 import { markerOf, timelineOf } from './layout.js';
 import { Loops } from './loops.js';

@@ -10,9 +10,10 @@ import type {
   WatchOptions,
 } from '../../client/keychain-client.js';
 import type { SavedKeys, SavedOthers, SnapshotEnd } from '../../gen/keychaindb/v1/backup.js';
-import { MemberState, type View } from '../../gen/keychaindb/v1/coordinator.js';
+import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { RangeResponse } from '../../gen/keychaindb/v1/kv.js';
 import { afterKey } from '../../log/engine/keys.js';
+import { servingOf } from '../../model/view.js';
 import { CopiedPages } from './copied-pages.js';
 import type { Part } from './snapshot-format.js';
 import { UnreadChanges } from './unread-changes.js';
@@ -183,7 +184,7 @@ async function newestPage(client: CopiedCluster, page: RangeOptions): Promise<Ra
 
 /** The head takes the writes, and the tail commits them. '': any node. */
 export function quietNode({ members }: Pick<View, 'members'>): string {
-  const serving = members.filter(({ state }) => state === MemberState.SERVING);
+  const serving = servingOf({ members });
   return serving.length === 1 ? '' : (serving[serving.length >> 1]?.id ?? '');
 }
 

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
-import { everyoneIn } from '../../chain/protocol/views.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { MeetResponse } from '../../gen/keychaindb/v1/raft.js';
+import { everyoneIn } from '../../model/view.js';
 
 /*
  * R35: what an empty server does with the answers of the servers that `--cluster` names. Pure.

@@ -1,6 +1,5 @@
 import type { Reason } from '../../base/errors.js';
 import { commandLine } from '../../base/shell-command.js';
-import { everyoneIn, sameName, servingOf } from '../../chain/protocol/views.js';
 import { isChainFull } from '../../coordinator/registry/member-name.js';
 import type {
   CoordinatorStatus,
@@ -9,7 +8,7 @@ import type {
   View,
 } from '../../gen/keychaindb/v1/coordinator.js';
 import type { GroupMember, RaftGroup } from '../../gen/keychaindb/v1/log.js';
-import { isShort } from '../../model/view.js';
+import { everyoneIn, isShort, sameName, servingOf } from '../../model/view.js';
 import type { ServerList } from './founding.js';
 import { coordinatorsMax } from './intent.js';
 

@@ -2,7 +2,6 @@ import { assert } from '../../base/assert.js';
 import { equalBytes, noBytes, toHex } from '../../base/bytes.js';
 import { leaveDamage } from '../../base/errors.js';
 import { wallOf } from '../../chain/ledger/log-time.js';
-import { everyoneIn } from '../../chain/protocol/views.js';
 import { incompleteKey } from '../../chain/store/base.js';
 import { rememberLedger, seenKey } from '../../chain/store/node-store.js';
 import { registryOf, storeLoneGroup } from '../../coordinator/lone-group.js';
@@ -12,6 +11,7 @@ import { Succession, SurvivingCopy, Survivor } from '../../gen/keychaindb/v1/rec
 import type { DataFolder } from '../../log/directory/data-folder.js';
 import { putSealed } from '../../log/engine/record.js';
 import { openLog } from '../../log/open-log.js';
+import { everyoneIn } from '../../model/view.js';
 import type { Host } from '../host.js';
 import { successorIn } from '../recovery-plan.js';
 import { takeSurvey } from '../recovery-survey.js';

@@ -14,8 +14,8 @@ import { etcdHealthRoutes } from '../../api/etcd/http/health.js';
 import { httpRoutes } from '../../api/etcd/http/routes.js';
 import type { SaveBackup } from '../../api/etcd/maintenance.js';
 import { etcdMethods } from '../../api/etcd/methods.js';
-import { failedProposals, headOf } from '../../api/etcd/metrics.js';
-import { type Describe, membersOf, ServerDirectory } from '../../api/etcd/servers.js';
+import { failedProposals } from '../../api/etcd/metrics.js';
+import { type Describe, ServerDirectory } from '../../api/etcd/servers.js';
 import { SortMemory } from '../../api/etcd/sort-memory.js';
 import { Operators } from '../../api/operators.js';
 import { reflectionMethods } from '../../api/reflection.js';
@@ -30,6 +30,7 @@ import { CoordinatorService } from '../../gen/keychaindb/v1/coordinator.js';
 import { KVService } from '../../gen/keychaindb/v1/kv.js';
 import { type DescribeResponse, ServerService } from '../../gen/keychaindb/v1/server.js';
 import { askedOf } from '../../model/operations/lookup.js';
+import { headOf, nodesOf } from '../../model/view.js';
 import type { Listener } from '../../net/http/endpoint.js';
 import { firstFailure, type HealthCheck } from '../../net/http/health.js';
 import type { Route } from '../../net/http/route.js';
@@ -330,7 +331,7 @@ export class ProxyRole {
         if (this.clusterId().byteLength === 0) return;
         // If nobody answers, keep the known addresses: the coordinators named at the start may be gone for good.
         // `--join` may name spares. They would pass each other's questions on in a circle.
-        const spares = membersOf(this.proxy.view).filter(({ spare }) => spare);
+        const spares = nodesOf(this.proxy.view).filter(({ spare }) => spare);
         const kept = named.filter((at) => !spares.some(({ address }) => address === at));
         void this.#group().then(
           (group) => group && subscriber.next([...new Set([...kept, ...Object.values(group)])]),
@@ -354,7 +355,7 @@ export class ProxyRole {
   async #processes(): Promise<ReadonlyMap<string, string>> {
     const group = Object.entries((await this.#group()) ?? {});
     const coordinators = group.map(([id, address]) => ({ id, address }));
-    return this.#elsewhere([...membersOf(this.proxy.view), ...coordinators]);
+    return this.#elsewhere([...nodesOf(this.proxy.view), ...coordinators]);
   }
 
   #elsewhere(processes: readonly NodePlace[]): ReadonlyMap<string, string> {

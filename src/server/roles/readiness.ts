@@ -8,11 +8,10 @@ import { type BehaviorSubject, distinctUntilChanged, map, merge, Observable, tap
 import { type Clock, every } from '../../base/clock.js';
 import type { Timing } from '../../base/timing.js';
 import { hasReadLease } from '../../chain/protocol/read-lease.js';
-import { everyoneIn } from '../../chain/protocol/views.js';
 import type { Standby } from '../../gen/keychaindb/v1/auth.js';
-import { MemberState, type View } from '../../gen/keychaindb/v1/coordinator.js';
+import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import { isStandby } from '../../model/auth/users.js';
-import { isShort } from '../../model/view.js';
+import { everyoneIn, isServing, isShort } from '../../model/view.js';
 import { type HealthCheck, standbyCheck } from '../../net/http/health.js';
 import type { ProxyHandle } from '../../proxy/runtime.js';
 import { isVoter } from '../../raft/group.js';
@@ -55,7 +54,7 @@ function whyNoCopy({ id, view, isNodeReady }: ReadinessFacts): string {
   if (own.some(({ spare, drained }) => spare && !drained))
     return isNodeReady ? '' : `${id} is a replica that is not current`;
   // After a restart the view may still name the former process, while this one reads its store.
-  const serves = isNodeReady && own.some(({ state }) => state === MemberState.SERVING);
+  const serves = isNodeReady && own.some(isServing);
   return serves ? '' : `${id} is not SERVING in the chain`;
 }
 

@@ -1,8 +1,8 @@
 import { distinctUntilChanged, exhaustMap, map, type Observable, skip, startWith } from 'rxjs';
 import { plain } from '../../base/terminal-text.js';
-import { everyoneIn } from '../../chain/protocol/views.js';
 import { MemberState, type Stranger, type View } from '../../gen/keychaindb/v1/coordinator.js';
 import { type MeetRequest, RaftService } from '../../gen/keychaindb/v1/raft.js';
+import { everyoneIn } from '../../model/view.js';
 import { type Host, ticks } from '../host.js';
 import type { LifeEvent } from '../life-events.js';
 

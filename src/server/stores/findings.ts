@@ -1,11 +1,11 @@
 import type { KeychainError } from '../../base/errors.js';
 import type { NodeState } from '../../chain/protocol/state.js';
-import { servingOf } from '../../chain/protocol/views.js';
 import type { Removal } from '../../chain/runtime.js';
-import { MemberState, type View } from '../../gen/keychaindb/v1/coordinator.js';
+import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { DataFolder } from '../../log/directory/data-folder.js';
 import { origin } from '../../log/event-log.js';
 import { decodeHighWater } from '../../log/high-water.js';
+import { holdsPlace, servingOf } from '../../model/view.js';
 import type { ClusterVerbs } from '../../rpc/retry/cluster-verbs.js';
 import { storedCluster } from '../stored-cluster.js';
 import type { Finding } from './keeper.js';
@@ -80,11 +80,7 @@ export function isUnreadable({ metadata }: KeychainError): boolean {
 }
 
 function namesOtherCopy({ members, eligible }: View, own: string): boolean {
-  const served: readonly MemberState[] = [MemberState.SERVING, MemberState.LASTSRV];
-  const copies = [
-    ...members.filter(({ state }) => served.includes(state)),
-    ...(eligible?.stores ?? []),
-  ];
+  const copies = [...members.filter(holdsPlace), ...(eligible?.stores ?? [])];
   return copies.some(({ id }) => id !== own);
 }
 

@@ -1,11 +1,11 @@
 import { toHex } from '../../base/bytes.js';
 import { roomOf } from '../../chain/protocol/space.js';
-import { countsIn, everyoneIn, sameName, servingOf } from '../../chain/protocol/views.js';
 import { epochsAhead } from '../../copy/backup/restore-coordinator.js';
 import type { NodeStatus, View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { EntryId } from '../../gen/keychaindb/v1/log.js';
 import type { Origin, QuarantinedCopy, QuarantineReason } from '../../log/directory/set-aside.js';
 import type { DiskSpace } from '../../log/engine/engine.js';
+import { countsIn, everyoneIn, sameName, servingOf } from '../../model/view.js';
 import type { DeletionCause, HaltCause } from '../life-events.js';
 
 /*

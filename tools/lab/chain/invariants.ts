@@ -5,8 +5,8 @@ import { leaseChangesOf } from '../../../src/chain/ledger/leases.js';
 import type { Ledger } from '../../../src/chain/ledger/ledger.js';
 import { isReplica } from '../../../src/chain/protocol/replica-reads.js';
 import type { NodeState } from '../../../src/chain/protocol/state.js';
-import { countsIn, isTail, servesIn } from '../../../src/chain/protocol/views.js';
 import { deletedRangesOf } from '../../../src/model/operations/records.js';
+import { countsIn, isTail, servesIn } from '../../../src/model/view.js';
 
 /**
  * Checks the invariants of one node after a step (docs/protocol.md, invariants 8, 9 and the local part of the others). The

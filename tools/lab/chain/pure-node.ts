@@ -12,7 +12,7 @@ import { isConfirmed, nextTicket } from '../../../src/chain/protocol/replica-rea
 import { startState } from '../../../src/chain/protocol/start.js';
 import type { NodeIdentity, NodeState } from '../../../src/chain/protocol/state.js';
 import { upMessage } from '../../../src/chain/protocol/upstream.js';
-import { isSpareIn, type Name, sameName, syncsFrom } from '../../../src/chain/protocol/views.js';
+import { isSpareIn, syncsFrom } from '../../../src/chain/protocol/views.js';
 import { revisionOfBase } from '../../../src/chain/store/base.js';
 import type { FollowDown } from '../../../src/gen/keychaindb/v1/chain.js';
 import type { LeaseStatus } from '../../../src/gen/keychaindb/v1/kv.js';
@@ -20,6 +20,7 @@ import type { EntryId, SnapshotChunk } from '../../../src/gen/keychaindb/v1/log.
 import type { LogBlock } from '../../../src/log/event-log.js';
 import type { Kinds } from '../../../src/log/loop/subscribers.js';
 import type { KeyValue } from '../../../src/model/operations/key-value.js';
+import { type Name, sameName } from '../../../src/model/view.js';
 import { memberOf } from '../samples/views.js';
 import { cloneLedger, cloneNode } from './clone.js';
 import { PureDisk } from './pure-disk.js';

@@ -1,6 +1,5 @@
-import { servingOf, sparesOf } from '../../../src/chain/protocol/views.js';
 import { MemberState } from '../../../src/gen/keychaindb/v1/coordinator.js';
-import { isEligible } from '../../../src/model/view.js';
+import { isEligible, servingOf, sparesOf } from '../../../src/model/view.js';
 import { checkWorld, mustRestore } from './invariants.js';
 import type { FirstWorld, World } from './world.js';
 

@@ -1,7 +1,6 @@
 import { hasReadLease } from '../../../src/chain/protocol/read-lease.js';
-import { memberOf, servingOf } from '../../../src/chain/protocol/views.js';
 import { MemberState } from '../../../src/gen/keychaindb/v1/coordinator.js';
-import { isEligible, isShort, isSurvivor } from '../../../src/model/view.js';
+import { isEligible, isShort, isSurvivor, memberOf, servingOf } from '../../../src/model/view.js';
 import { check } from '../base/check.js';
 import { checkNode } from '../chain/invariants.js';
 import { entriesOf } from './ghost.js';

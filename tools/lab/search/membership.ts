@@ -1,5 +1,4 @@
 import { recordLevelKnown } from '../../../src/base/record-level.js';
-import { type Name, servingOf } from '../../../src/chain/protocol/views.js';
 import { decide } from '../../../src/coordinator/registry/registry.js';
 import { evolve, type RegistryState } from '../../../src/coordinator/registry/registry-state.js';
 import {
@@ -9,6 +8,7 @@ import {
   MemberState,
   type View,
 } from '../../../src/gen/keychaindb/v1/coordinator.js';
+import { type Name, servingOf } from '../../../src/model/view.js';
 import { check } from '../base/check.js';
 import { memberOf, registryOf, viewOf } from '../samples/views.js';
 

@@ -1,5 +1,5 @@
 import type { NodeState, WaitingRead } from '../../../src/chain/protocol/state.js';
-import { nameKey } from '../../../src/chain/protocol/views.js';
+import { nameKey } from '../../../src/model/view.js';
 import type { PureNode } from '../chain/pure-node.js';
 import { entriesOf } from './ghost.js';
 import { channelOf, type World } from './world.js';

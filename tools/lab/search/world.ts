@@ -7,10 +7,10 @@ import type { ReadRequest } from '../../../src/chain/protocol/messages.js';
 import { joinReport } from '../../../src/chain/protocol/report.js';
 import { startState } from '../../../src/chain/protocol/start.js';
 import type { NodeTiming } from '../../../src/chain/protocol/state.js';
-import { everyoneIn, type Name, sameName } from '../../../src/chain/protocol/views.js';
 import type { JoinReport } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import { keepLeaseAlive } from '../../../src/model/operations/lease-operations.js';
 import { txnRequestOf } from '../../../src/model/operations/transaction.js';
+import { everyoneIn, type Name, sameName } from '../../../src/model/view.js';
 import {
   type Answer,
   identityOf,

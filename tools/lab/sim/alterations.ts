@@ -1,5 +1,4 @@
 import { fromMapKey, noBytes } from '../../../src/base/bytes.js';
-import { servingOf, sparesOf } from '../../../src/chain/protocol/views.js';
 import { Standing } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import { KeyValue } from '../../../src/gen/mvccpb/kv.js';
 import {
@@ -13,6 +12,7 @@ import {
   versionPrefix,
 } from '../../../src/log/engine/keys.js';
 import { nameOf, seal, unseal } from '../../../src/log/engine/record.js';
+import { servingOf, sparesOf } from '../../../src/model/view.js';
 import { foldVersion } from '../../log/folder.js';
 import type { MemoryEngine } from '../base/memory-engine.js';
 import type { SeededRandom } from '../base/seeded-random.js';

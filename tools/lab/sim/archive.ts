@@ -3,7 +3,6 @@ import { noBytes, toHex, toMapKey } from '../../../src/base/bytes.js';
 import { systemClock } from '../../../src/base/clock.js';
 import { KeychainError } from '../../../src/base/errors.js';
 import { emptyRevision } from '../../../src/chain/ledger/fold.js';
-import { servingOf } from '../../../src/chain/protocol/views.js';
 import {
   Archive,
   markerMissing,
@@ -24,6 +23,7 @@ import type { ArchiveVitals } from '../../../src/gen/keychaindb/v1/coordinator.j
 import { ChainRecord } from '../../../src/gen/keychaindb/v1/log.js';
 import { afterChange, noUsers, toState } from '../../../src/model/auth/users.js';
 import { isIn, namesOf } from '../../../src/model/operations/key-range.js';
+import { servingOf } from '../../../src/model/view.js';
 import { CheckFailure, check } from '../base/check.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import { CommittedChanges, type LeasedObject } from './committed-changes.js';

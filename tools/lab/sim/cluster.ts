@@ -1,9 +1,9 @@
 import { KeychainError } from '../../../src/base/errors.js';
 import { type Timing, timingDefault } from '../../../src/base/timing.js';
-import { servingOf } from '../../../src/chain/protocol/views.js';
 import { heldMsMax } from '../../../src/coordinator/detector/limits.js';
 import { WatchService } from '../../../src/gen/etcdserverpb/watch.js';
 import { KVService } from '../../../src/gen/keychaindb/v1/kv.js';
+import { servingOf } from '../../../src/model/view.js';
 import { type ClusterVerbs, retriedVerbs } from '../../../src/rpc/retry/cluster-verbs.js';
 import type { Acceptor } from '../../../src/rpc/streams/channel.js';
 import type { ProcessHost } from '../../../src/server/host.js';

@@ -1,5 +1,5 @@
-import { everyoneIn, nameKey, servingOf } from '../../../src/chain/protocol/views.js';
 import type { View } from '../../../src/gen/keychaindb/v1/coordinator.js';
+import { everyoneIn, nameKey, servingOf } from '../../../src/model/view.js';
 import { check } from '../base/check.js';
 import type { Coverage } from './coverage.js';
 import type { Machine } from './machine.js';

@@ -1,8 +1,7 @@
 import { equalBytes } from '../../../src/base/bytes.js';
 import { isSuspect } from '../../../src/chain/protocol/disputes.js';
-import { servingOf, sparesOf } from '../../../src/chain/protocol/views.js';
 import { type Member, MemberState, type View } from '../../../src/gen/keychaindb/v1/coordinator.js';
-import { isShort } from '../../../src/model/view.js';
+import { isShort, servingOf, sparesOf } from '../../../src/model/view.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import type { SimCluster } from './cluster.js';
 import { checkDefaultMinimum } from './copies.js';

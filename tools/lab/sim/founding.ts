@@ -1,5 +1,5 @@
 import { toHex } from '../../../src/base/bytes.js';
-import { servingOf } from '../../../src/chain/protocol/views.js';
+import { servingOf } from '../../../src/model/view.js';
 import { isMajority, votersOf } from '../../../src/raft/group.js';
 import { coordinatorsMax } from '../../../src/server/bootstrap/intent.js';
 import type { Clients } from './clients.js';

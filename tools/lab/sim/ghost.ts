@@ -2,17 +2,11 @@ import { emptyRevision, revisionOf } from '../../../src/chain/ledger/fold.js';
 import type { ChainEvent } from '../../../src/chain/protocol/events.js';
 import { owesAgainst } from '../../../src/chain/protocol/promise.js';
 import { hasReadLease } from '../../../src/chain/protocol/read-lease.js';
-import {
-  everyoneIn,
-  isTail,
-  type Name,
-  nameKey,
-  servingOf,
-} from '../../../src/chain/protocol/views.js';
 import type { NodeHandle } from '../../../src/chain/runtime.js';
 import { type Member, MemberState, type View } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import type { EntryId } from '../../../src/gen/keychaindb/v1/log.js';
 import type { LogBlock } from '../../../src/log/event-log.js';
+import { everyoneIn, isTail, type Name, nameKey, servingOf } from '../../../src/model/view.js';
 import { check } from '../base/check.js';
 import { checkNode } from '../chain/invariants.js';
 import { type LogEntry, logEntryOf, requestName } from '../revisions/log-entry.js';

@@ -1,8 +1,8 @@
 import { toHex } from '../../../src/base/bytes.js';
 import { holds } from '../../../src/chain/ledger/epoch-ranges.js';
 import type { NodeState } from '../../../src/chain/protocol/state.js';
-import { servingOf } from '../../../src/chain/protocol/views.js';
 import type { View } from '../../../src/gen/keychaindb/v1/coordinator.js';
+import { servingOf } from '../../../src/model/view.js';
 import { check } from '../base/check.js';
 
 /** R38: nothing but an operator's command deletes the last copy of an acknowledged write. It judges by logs, not by a copy's record. */

@@ -1,7 +1,7 @@
 import { equalBytes } from '../../../src/base/bytes.js';
 import type { Timing } from '../../../src/base/timing.js';
-import { servingOf } from '../../../src/chain/protocol/views.js';
 import type { View } from '../../../src/gen/keychaindb/v1/coordinator.js';
+import { servingOf } from '../../../src/model/view.js';
 import type { RaftStatus } from '../../../src/raft/raft.js';
 import type { Ghost } from './ghost.js';
 import type { Machine, Place, PlaceKind } from './machine.js';

@@ -1,4 +1,4 @@
-import { everyoneIn, servingOf } from '../../../src/chain/protocol/views.js';
+import { everyoneIn, servingOf } from '../../../src/model/view.js';
 import { isMajority } from '../../../src/raft/group.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import type { Clients } from './clients.js';

@@ -1,7 +1,7 @@
 import { toHex } from '../../../src/base/bytes.js';
 import { KeychainError } from '../../../src/base/errors.js';
-import { everyoneIn, servesIn } from '../../../src/chain/protocol/views.js';
 import { type RecoveryPlan, RecoveryService } from '../../../src/gen/keychaindb/v1/recovery.js';
+import { everyoneIn, servesIn } from '../../../src/model/view.js';
 import { isVoter } from '../../../src/raft/group.js';
 import type { Network } from '../../../src/rpc/network.js';
 import { coordinatorsMax } from '../../../src/server/bootstrap/intent.js';

@@ -1,8 +1,8 @@
 import { KeychainError } from '../../../src/base/errors.js';
 import { logBoundsDefault } from '../../../src/chain/protocol/limits.js';
-import { sparesOf } from '../../../src/chain/protocol/views.js';
 import { watchStartOf } from '../../../src/client/read-requests.js';
 import { MemberState, type View } from '../../../src/gen/keychaindb/v1/coordinator.js';
+import { sparesOf } from '../../../src/model/view.js';
 import { check } from '../base/check.js';
 import { SeededRandom } from '../base/seeded-random.js';
 import { SimClient } from './client.js';

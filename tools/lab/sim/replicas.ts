@@ -1,10 +1,10 @@
-import { servingOf, sparesOf } from '../../../src/chain/protocol/views.js';
 import { decodeRegistry } from '../../../src/coordinator/registry/registry-state.js';
 import { replayEntries } from '../../../src/coordinator/registry-machine.js';
 import { readIdentity } from '../../../src/log/directory/data-folder.js';
 import { BlobEngine } from '../../../src/log/engine/blob-engine.js';
 import { decodeHighWater } from '../../../src/log/high-water.js';
 import { openLog, type Store } from '../../../src/log/open-log.js';
+import { servingOf, sparesOf } from '../../../src/model/view.js';
 import { readDurable } from '../../../src/raft/durable-record.js';
 import { snapshotId } from '../../../src/raft/state.js';
 import { LogFolder } from '../../log/folder.js';

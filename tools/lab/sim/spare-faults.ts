@@ -1,4 +1,4 @@
-import { sparesOf } from '../../../src/chain/protocol/views.js';
+import { sparesOf } from '../../../src/model/view.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import { damageBlock, loseStore, rotObject } from './disk-faults.js';
 import type { Place } from './machine.js';

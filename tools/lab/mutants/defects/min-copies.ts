@@ -124,8 +124,8 @@ export const minCopies: readonly Mutant[] = [
     'copies: an eligible spare cuts its staged entries',
     'C4, R32',
     'model/view.ts',
-    '!isEligible(view, spare)',
-    'spare.spare',
+    '!isEligible(view, m)',
+    'm.spare',
   ),
   one(
     'copies: an eligible store waits for a member that cannot feed it',

@@ -75,8 +75,8 @@ export const replicas: readonly Mutant[] = [
     'replica: a spare follows while its former incarnation is in the chain',
     'R32, R10',
     'model/view.ts',
-    '!drained && !members.some((m) => m.id === id),',
-    '!drained && members.length > id.length * 0,',
+    ' && !view.members.some(({ id }) => id === m.id)',
+    '',
   ),
   one(
     'replica: a source feeds a spare that is ahead of it',

@@ -158,8 +158,8 @@ export const users: readonly Mutant[] = [
     'one member that complains takes the others out',
     'R13',
     'coordinator/detector/detector.ts',
-    'const guilty = isServing && !isConfirmed(complaints, of, by) ? by : of;',
-    'const guilty = isServing && by === of ? by : of;',
+    'const guilty = serves && !isConfirmed(complaints, of, by) ? by : of;',
+    'const guilty = serves && by === of ? by : of;',
   ),
 ];
 
