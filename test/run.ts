@@ -71,13 +71,21 @@ function numberOf(flag: 'until' | 'jobs'): number | undefined {
 const deadline = 1_000 * (numberOf('until') ?? Number.POSITIVE_INFINITY);
 const leftOut: string[] = [];
 
+/** Tests call servers with stock clients, such as grpc-js and curl, which take a proxy from the environment. */
+const unproxied = [
+  'localhost,127.0.0.1,127.0.0.0/8,::1',
+  process.env['no_proxy'] ?? process.env['NO_PROXY'],
+]
+  .filter(Boolean)
+  .join();
+
 async function runFile(file: string): Promise<Cases> {
   const started = performance.now();
   const fileMs = limitMsOf(file);
   const batch = batches.get(file);
   const built = fileURLToPath(new URL(batch ? 'batch.js' : `${file}.test.js`, import.meta.url));
   const child = spawn(process.execPath, [...nodeFlags, built, ...(batch ?? [])], {
-    env: { ...process.env, TAP_TIMEOUT: `${fileMs / 1_000}` },
+    env: { ...process.env, no_proxy: unproxied, TAP_TIMEOUT: `${fileMs / 1_000}` },
     stdio: ['ignore', 'pipe', 'pipe'],
   });
   if (!clusters.includes(file) && child.pid !== undefined) setPriority(child.pid, nicenessOf(file));

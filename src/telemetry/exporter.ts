@@ -1,5 +1,6 @@
 import type { tracing } from '@opentelemetry/sdk-node';
 import { type Clock, waitAtMost } from '../base/clock.js';
+import { bypassHttpProxy } from '../base/http-proxy.js';
 import { spanConverter } from './otlp.js';
 import type { Instance, Span, SpanSink } from './span.js';
 import type { SpanExporter } from './traces.js';
@@ -145,6 +146,7 @@ async function innerExporter(options: ExporterOptions): Promise<tracing.SpanExpo
   const { url, protocol } = options;
   if (protocol === 'grpc') {
     const { OTLPTraceExporter } = await import('@opentelemetry/exporter-trace-otlp-grpc');
+    bypassHttpProxy(url);
     return new OTLPTraceExporter({ url, timeoutMillis: requestMs });
   }
   const { OTLPTraceExporter } = await import('@opentelemetry/exporter-trace-otlp-proto');

@@ -1,6 +1,7 @@
 import { Metadata } from '@grpc/grpc-js';
 import { KeychainError } from '../../src/base/errors.js';
 import { exitCodes } from '../../src/base/exit-codes.js';
+import { withoutHttpProxy } from '../../src/base/http-proxy.js';
 import { watermarkKey } from '../../src/chain/store/node-store.js';
 import { isArchive } from '../../src/copy/archive/open.js';
 import { ChainClient, type InspectResponse } from '../../src/gen/keychaindb/v1/chain.js';
@@ -175,7 +176,7 @@ function hashOf(
   }
   const isTls = (ca ?? cert) !== undefined || https?.includes('--live') === true;
   const connector = isTls ? clientConnector({ ca, cert, key }) : undefined;
-  const client = new ChainClient(address, credentialsOf(connector));
+  const client = new ChainClient(address, credentialsOf(connector), withoutHttpProxy);
   const deadline = new Date(Date.now() + hashMs);
   return new Promise<InspectResponse>((resolve, reject) => {
     client.inspect({ hash: true }, new Metadata(), { deadline }, (error, response) => {

@@ -13,6 +13,7 @@ import {
 import { addressOf } from '../../base/address.js';
 import { type Clock, pause } from '../../base/clock.js';
 import { KeychainError, type Reason } from '../../base/errors.js';
+import { withoutHttpProxy } from '../../base/http-proxy.js';
 import { AuthService } from '../../gen/etcdserverpb/auth.js';
 import { BurstSender } from './burst.js';
 
@@ -34,6 +35,7 @@ const retryForMsDefault = 120_000;
 const retryMs = 200;
 const duringElection = /etcdserver: (no leader|leader changed|request timed out)/;
 const channelOptions = {
+  ...withoutHttpProxy,
   'grpc.max_receive_message_length': -1,
   'grpc.max_reconnect_backoff_ms': 1_000,
   // A watch would wait for ever at a member that has lost its power. etcd allows a ping every 5 s.

@@ -6,6 +6,7 @@ import {
   type ServiceError,
 } from '@grpc/grpc-js';
 import type { KeychainError } from '../../base/errors.js';
+import { withoutHttpProxy } from '../../base/http-proxy.js';
 import { messageBytesMax } from '../../base/limits.js';
 import { type ChannelHandler, connectMs } from '../../rpc/streams/channel.js';
 import { type MessageStream, StreamChannel } from '../../rpc/streams/stream-channel.js';
@@ -13,6 +14,7 @@ import { fromServiceError } from '../grpc/errors.js';
 
 /** Options of a client with our own retries: it reconnects soon, and takes the largest message. */
 export const clientOptions = {
+  ...withoutHttpProxy,
   'grpc.max_receive_message_length': messageBytesMax,
   'grpc.max_send_message_length': messageBytesMax,
   'grpc.initial_reconnect_backoff_ms': 100,
