@@ -9,9 +9,10 @@ lint:
     - RPC_REQUEST_STANDARD_NAME
     - RPC_RESPONSE_STANDARD_NAME
     - RPC_REQUEST_RESPONSE_UNIQUE
-  # The names of etcd's API are etcd's, and those of reflection gRPC's.
+  # The names of etcd's API are etcd's, and those of reflection and errors gRPC's.
   ignore:
     [
+      proto/google,
       proto/grpc,
       proto/authpb,
       proto/etcdserverpb,

@@ -5,7 +5,7 @@
 import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 
-execFileSync('npx', ['buf', 'generate'], { stdio: 'inherit' });
+execFileSync('npx', ['buf', 'generate', '--exclude-path', 'proto/google'], { stdio: 'inherit' });
 
 const root = 'src/gen/';
 const library = 'import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";';
@@ -65,10 +65,10 @@ function describe(folder, paths) {
 
 // The JSON of etcd's API needs the names of all fields, and tools ask for those of all services.
 describe('etcdserverpb', ['etcdserverpb', 'v3lockpb', 'v3electionpb']);
-describe(
-  'keychaindb/v1',
-  ['kv', 'coordinator', 'telemetry', 'archive'].map((name) => `keychaindb/v1/${name}.proto`),
-);
+describe('keychaindb/v1', [
+  ...['kv', 'coordinator', 'telemetry', 'archive'].map((name) => `keychaindb/v1/${name}.proto`),
+  'google/rpc',
+]);
 
 /** kv.proto with the definitions that it uses of other files: clients in other languages need this one file. */
 function standAlone() {

@@ -36,11 +36,13 @@ t.test('tools find services and messages under both names of reflection', async 
       { $case: 'listServices', value: '' },
       { $case: 'fileContainingSymbol', value: 'keychaindb.v1.KV.Get' },
       { $case: 'fileContainingSymbol', value: 'mvccpb.KeyValue' },
+      { $case: 'fileContainingSymbol', value: 'google.rpc.ErrorInfo' },
       { $case: 'fileByFilename', value: 'keychaindb/v1/log.proto' },
       { $case: 'fileByFilename', value: 'none.proto' },
     );
     t.match(answers, [
       { value: { service: [{ name: 'keychaindb.v1.KV' }] } },
+      { $case: 'fileDescriptorResponse' },
       { $case: 'fileDescriptorResponse' },
       { $case: 'fileDescriptorResponse' },
       { $case: 'fileDescriptorResponse' },

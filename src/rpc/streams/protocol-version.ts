@@ -9,7 +9,7 @@ export interface ProtocolVersion {
   readonly minor: number;
 }
 
-export const protocolVersion: ProtocolVersion = { major: 1, minor: 4 };
+export const protocolVersion: ProtocolVersion = { major: 1, minor: 5 };
 
 /** The version of a process that names none. */
 const unsaid = '1.0';

@@ -525,7 +525,28 @@ export interface NodeVitals {
     | LinkReports
     | undefined;
   /** For how long staged entries have waited here without any commit; absent: none waits. */
-  readonly stalledMs?: number | undefined;
+  readonly stalledMs?:
+    | number
+    | undefined;
+  /** Absent: no limit is near, or the release is before 0.6.0. */
+  readonly nearLimits?: NearLimits | undefined;
+}
+
+export interface NearLimits {
+  readonly limits: readonly NearLimit[];
+}
+
+/** A limit of which four fifths or more are used. */
+export interface NearLimit {
+  /** leases, keys, users or watches. */
+  readonly name: string;
+  /** Of users: bytes. */
+  readonly used: number;
+  readonly max: number;
+  /** The key prefix that uses the most, as in PrefixLoad; of users: the role. */
+  readonly heaviest: string;
+  /** Its part of `used`, estimated from a sample. 0: there is none. */
+  readonly heaviestShare: number;
 }
 
 export interface ServerLife {
@@ -3573,6 +3594,7 @@ function createBaseNodeVitals(): NodeVitals {
     archive: undefined,
     links: undefined,
     stalledMs: undefined,
+    nearLimits: undefined,
   };
 }
 
@@ -3661,6 +3683,9 @@ export const NodeVitals: MessageFns<NodeVitals> = {
     }
     if (message.stalledMs !== undefined) {
       writer.uint32(328, message.stalledMs);
+    }
+    if (message.nearLimits !== undefined) {
+      NearLimits.encode(message.nearLimits, writer.fork(642)).join();
     }
     return writer;
   },
@@ -3900,6 +3925,150 @@ export const NodeVitals: MessageFns<NodeVitals> = {
             }
 
             message.stalledMs = reader.uint32();
+            continue;
+          }
+          case 80: {
+            if (tag !== 642) {
+              break;
+            }
+
+            message.nearLimits = NearLimits.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseNearLimits(): NearLimits {
+  return { limits: [] };
+}
+
+export const NearLimits: MessageFns<NearLimits> = {
+  encode(message: NearLimits, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.limits) {
+      NearLimit.encode(v!, writer.fork(10)).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): NearLimits {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseNearLimits() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.limits.push(NearLimit.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseNearLimit(): NearLimit {
+  return { name: "", used: 0, max: 0, heaviest: "", heaviestShare: 0 };
+}
+
+export const NearLimit: MessageFns<NearLimit> = {
+  encode(message: NearLimit, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== "") {
+      writer.string(10, message.name);
+    }
+    if (message.used !== 0) {
+      writer.uint64(16, message.used);
+    }
+    if (message.max !== 0) {
+      writer.uint64(24, message.max);
+    }
+    if (message.heaviest !== "") {
+      writer.string(34, message.heaviest);
+    }
+    if (message.heaviestShare !== 0) {
+      writer.float(45, message.heaviestShare);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): NearLimit {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseNearLimit() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.used = reader.uint64Number();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.max = reader.uint64Number();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.heaviest = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 45) {
+              break;
+            }
+
+            message.heaviestShare = reader.float();
             continue;
           }
         }

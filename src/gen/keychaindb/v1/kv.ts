@@ -532,7 +532,14 @@ export interface GrantLeaseRequest {
   /** How long the lease lasts without a keepalive. */
   readonly ttlSeconds: number;
   /** Not 0. Absent: the cluster chooses one. */
-  readonly id?: string | undefined;
+  readonly id?:
+    | string
+    | undefined;
+  /**
+   * The lease is the TTL of one key: its time counts from the put of that key, and it may end early once the key has left it.
+   * Releases before 0.6.0 grant an ordinary lease.
+   */
+  readonly forOneKey?: boolean | undefined;
   readonly request: RequestId | undefined;
 }
 
@@ -4430,7 +4437,7 @@ export const CompactResponse: MessageFns<CompactResponse> = {
 };
 
 function createBaseGrantLeaseRequest(): GrantLeaseRequest {
-  return { ttlSeconds: 0, id: undefined, request: undefined };
+  return { ttlSeconds: 0, id: undefined, forOneKey: undefined, request: undefined };
 }
 
 export const GrantLeaseRequest: MessageFns<GrantLeaseRequest> = {
@@ -4440,6 +4447,9 @@ export const GrantLeaseRequest: MessageFns<GrantLeaseRequest> = {
     }
     if (message.id !== undefined) {
       writer.uint64(16, message.id);
+    }
+    if (message.forOneKey !== undefined) {
+      writer.bool(24, message.forOneKey);
     }
     if (message.request !== undefined) {
       RequestId.encode(message.request, writer.fork(114)).join();
@@ -4474,6 +4484,14 @@ export const GrantLeaseRequest: MessageFns<GrantLeaseRequest> = {
             }
 
             message.id = reader.uint64().toString();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.forOneKey = reader.bool();
             continue;
           }
           case 14: {
