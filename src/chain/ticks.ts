@@ -60,10 +60,11 @@ export class Ticks {
   }
 
   #setPace({ type, now }: ChainInput): void {
-    const { readLeaseUntil, timing, active, seen, replica, waiting } = this.#state;
+    const { readLeaseUntil, timing, active, seen, replica, waiting, leaseTimes } = this.#state;
     const mayRead = replica.isCurrent || readLeaseUntil - now > timing.readLeaseMs / 2;
-    // Keepalives wait for ticks (R26).
-    const isSafe = active === seen && mayRead && waiting.leases.length === 0;
+    // Keepalives and expiries wait for ticks (R25, R26).
+    const leasesWait = waiting.leases.length > 0 || leaseTimes.isExpiryNear;
+    const isSafe = active === seen && mayRead && !leasesWait;
     if (type === 'LeasesAsked' && isSafe) return;
     const before = this.everyMs;
     const isCalm = type === 'Ticked' && isSafe && !this.#vitals.isStrained;

@@ -33,7 +33,7 @@ import { type Ledger, stagedVersionsOf } from '../ledger/ledger.js';
 import type { Stamp } from '../ledger/log-time.js';
 import { hasDoubts, reportingState, whyWriteInDoubt } from './doubts.js';
 import { historyFromAfter } from './history.js';
-import { whyNoRoom } from './leases.js';
+import { noteLeasesOf, whyNoRoom } from './leases.js';
 import type { Evaluated, Refusal, WriteRequest } from './messages.js';
 import { whyStandby } from './permission.js';
 import { whyNoSpace } from './space.js';
@@ -60,6 +60,8 @@ interface Drafted {
 export class Draft {
   readonly #state: NodeState;
   readonly #stamp: Stamp;
+  /** Monotonic milliseconds. */
+  readonly #now: number;
   #entries: Envelope[] = [];
   #waiting: Drafted[] = [];
   readonly #requests = new Map<string, Drafted>();
@@ -75,9 +77,10 @@ export class Draft {
   #revision: number;
   bytes = 0;
 
-  constructor(state: NodeState, stamp: Stamp) {
+  constructor(state: NodeState, stamp: Stamp, now: number) {
     this.#state = state;
     this.#stamp = stamp;
+    this.#now = now;
     this.#revision = state.ledger.revision;
     this.#leases = foundLeases(state.ledger, state.active?.epoch ?? 0);
     this.#staged = stagedWrites(state.ledger);
@@ -144,6 +147,7 @@ export class Draft {
     this.#requests.set(`${write.request.seq}/${client}`, drafted);
     this.#waiting.push(drafted);
     this.#apply(record, keys, { revision, index });
+    noteLeasesOf(this.#state, asked, record, this.#now);
     return undefined;
   }
 

@@ -23,6 +23,7 @@ import { firstRound, roundAfter } from './catch-up.js';
 import { afterCopy, comparisonRules } from './comparison.js';
 import type { ChainEvent } from './events.js';
 import { findingsRules } from './findings.js';
+import { noKeyLeases } from './key-leases.js';
 import { neededBy, readLeaseEnd } from './read-lease.js';
 import type { DownLink, NodeState, UpLink } from './state.js';
 
@@ -205,6 +206,8 @@ function activate(state: NodeState, { view, now }: OfKind<ChainEvent, 'Activated
     silence.found.length = 0;
     // R26: another head may have renewed the leases. After a short view, clients need time to come back.
     leaseTimes.ends = new WeakMap();
+    leaseTimes.keyLeases = noKeyLeases();
+    leaseTimes.isExpiryNear = false;
     leaseTimes.hasTakenOver = false;
   }
   state.active = view;

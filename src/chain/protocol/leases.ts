@@ -3,10 +3,12 @@ import { promiseMs } from '../../base/timing.js';
 import type { LeaseStatus } from '../../gen/keychaindb/v1/kv.js';
 import type { LeaseCheckpoint } from '../../gen/keychaindb/v1/log.js';
 import { isStandby } from '../../model/auth/users.js';
+import type { AskedWrite } from '../../model/operations/operation.js';
 import { type LogRecord, levelOf, writesOf } from '../../model/operations/records.js';
 import { deletionsOf } from '../ledger/leases.js';
 import type { Lease, Ledger } from '../ledger/ledger.js';
 import { hasDoubts, partOfLease, whyInDoubt } from './doubts.js';
+import { forgetKeyLease, isUnused, noteWrite, sweepKeyLeases } from './key-leases.js';
 import {
   blockBytesMax,
   checkpointMsMax,
@@ -16,7 +18,9 @@ import {
   leaseLookMs,
   leasesInBlockMax,
   leasesMax,
+  outdatedLeasesInBlockMax,
   parkedReadsMax,
+  shortTtlSecondsMax,
 } from './limits.js';
 import type { LeaseRequest, Refusal } from './messages.js';
 import { appendOwn } from './own-entry.js';
@@ -121,6 +125,7 @@ function isAnswered(turn: Turn, request: LeaseRequest, now: number): boolean {
     return true;
   }
   if (read.renews) {
+    forgetKeyLease(state.leaseTimes.keyLeases, id);
     count(state, lease, now, 'renewed');
     // The next tick clears the checkpoint.
     if (lease.checkpointMs !== undefined) return false;
@@ -189,6 +194,8 @@ export function tickLeases(turn: Turn, now: number, wall: number): void {
   if (active === undefined) return;
   if (ledger.leases.granted.size === 0 && state.waiting.leases.length === 0) {
     leaseTimes.hasTakenOver ||= ledger.leases.staged.size === 0;
+    leaseTimes.isExpiryNear = false;
+    sweepKeyLeases(leaseTimes.keyLeases, ledger.leases, servingTime(state, now));
     return;
   }
   if (ledger.last.generation !== active.epoch) {
@@ -203,13 +210,53 @@ export function tickLeases(turn: Turn, now: number, wall: number): void {
       appendOwn(turn, active, [record], wall);
   };
   checkpoint(findCleared(state));
+  endOutdatedLeases(turn, now, wall);
   if (now < leaseTimes.lookAt) return;
-  leaseTimes.lookAt = Math.max(leaseTimes.lookAt + leaseLookMs, now);
-  const { ended, checkpoints } = findDue(state, now);
+  sweepKeyLeases(leaseTimes.keyLeases, ledger.leases, servingTime(state, now));
+  const { ended, checkpoints, shortestMs } = findDue(state, now);
+  const regularLook = Math.max(leaseTimes.lookAt + leaseLookMs, now);
+  leaseTimes.lookAt = Math.min(regularLook, now + shortestMs);
+  leaseTimes.isExpiryNear = shortestMs < 2 * leaseLookMs;
   leaseTimes.hasTakenOver = true;
   state.counters.leasesExpired += ended.length;
   if (ended.length > 0) appendOwn(turn, active, ended, wall);
   checkpoint(checkpoints);
+}
+
+/** The head has decided a write. The TTL of a key counts from its put, however long ago its lease was granted. */
+export function noteLeasesOf(
+  state: NodeState,
+  asked: AskedWrite,
+  record: LogRecord,
+  now: number,
+): void {
+  noteWrite(state.leaseTimes.keyLeases, asked, record, (id) => {
+    const lease = state.ledger.leases.granted.get(id);
+    if (lease !== undefined) count(state, lease, now, 'renewed');
+  });
+}
+
+/** Ends the key leases that no key needs any more. */
+export function endOutdatedLeases(turn: Turn, now: number, wall: number): void {
+  const { state } = turn;
+  const { ledger, leaseTimes } = state;
+  const { keyLeases } = leaseTimes;
+  if (keyLeases.outdated.size === 0) return;
+  const active = viewAsHead(state);
+  if (active === undefined || !knowsLeases(state, now) || isStandby(ledger.users)) return;
+  const ended: LogRecord[] = [];
+  for (const id of keyLeases.outdated) {
+    if (!isUnused(ledger.leases, id) || whyLeaseInDoubt(state, id) !== undefined) continue;
+    forgetKeyLease(keyLeases, id);
+    ended.push(expiryOf(ledger, id));
+    if (ended.length === outdatedLeasesInBlockMax) break;
+  }
+  if (ended.length > 0) appendOwn(turn, active, ended, wall);
+}
+
+function expiryOf(ledger: Ledger, id: string): LogRecord {
+  const keys = deletionsOf(ledger, id);
+  return { $case: 'leaseEnded', value: { id, expired: true, keys, fingerprint: 0 } };
 }
 
 /** M2: a standby ends no lease, and each lease has its whole TTL from the commit that opens the cluster. True: leases don't age now. */
@@ -236,20 +283,27 @@ function findCleared({ waiting, ledger }: NodeState): readonly LeaseCheckpoint[]
   return Array.from(ids, (id) => ({ id }));
 }
 
+interface Due {
+  readonly ended: readonly LogRecord[];
+  readonly checkpoints: readonly LeaseCheckpoint[];
+  /** The time until the next key with a short TTL expires. */
+  readonly shortestMs: number;
+}
+
 /** Finds leases that have run out, and those that need a checkpoint: as many of each as fit into a block. */
-function findDue(
-  state: NodeState,
-  now: number,
-): { readonly ended: readonly LogRecord[]; readonly checkpoints: readonly LeaseCheckpoint[] } {
+function findDue(state: NodeState, now: number): Due {
   const { ledger, leaseTimes } = state;
   const { granted, staged, bytes } = ledger.leases;
   const served = servingTime(state, now);
   const ended: LogRecord[] = [];
   const checkpoints: LeaseCheckpoint[] = [];
   let size = 0;
+  let shortestMs = Number.POSITIVE_INFINITY;
   for (const [id, lease] of granted) {
     const { since, end, checkpointAt } =
       leaseTimes.ends.get(lease) ?? count(state, lease, now, 'seen');
+    if (lease.ttlSeconds <= shortTtlSecondsMax && leaseTimes.keyLeases.byId.has(id))
+      shortestMs = Math.min(shortestMs, Math.max(0, end - served));
     if (Math.min(end, checkpointAt) > served || staged.has(id)) continue;
     if (whyLeaseInDoubt(state, id) !== undefined) {
       // Its keepalives are refused, and the list of its keys may be wrong (R18).
@@ -263,12 +317,11 @@ function findDue(
       const nextMs = Math.min(Math.max((served - since) / 4, checkpointMsMin), checkpointMsMax);
       leaseTimes.ends.set(lease, { since, end, checkpointAt: served + nextMs });
     } else if (ended.length < leasesInBlockMax && size < blockBytesMax) {
-      const keys = deletionsOf(ledger, id);
-      ended.push({ $case: 'leaseEnded', value: { id, expired: true, keys, fingerprint: 0 } });
+      ended.push(expiryOf(ledger, id));
       size += bytes.get(id) ?? 0;
     }
   }
-  return { ended, checkpoints };
+  return { ended, checkpoints, shortestMs };
 }
 
 /** Says why there is no room for this lease, or for these keys of leases. */

@@ -32,6 +32,13 @@ export const leaseKeyBytesMax = 4 << 20;
 /** The head looks for leases that are over every so many milliseconds, and ends so many of them: 1,000 a second. */
 export const leaseLookMs = 256;
 export const leasesInBlockMax = 256;
+/** Milliseconds for which a key lease outlives its key. */
+export const keyLeaseGraceMs = 1_000;
+/** Outdated key leases that the head ends before a batch of writes, without waiting for a tick; and the most in one block. */
+export const outdatedLeasesMin = 16;
+export const outdatedLeasesInBlockMax = 4_096;
+/** Up to this TTL, a key that waited for the next look could be more than a tenth late. */
+export const shortTtlSecondsMax = 5;
 /** Milliseconds between two checkpoints of a lease that gets no keepalives, and checkpoints in one entry. */
 export const checkpointMsMin = 500;
 export const checkpointMsMax = 300_000;

@@ -9,6 +9,7 @@ import type { Ledger } from '../ledger/ledger.js';
 import { everythingKept, type Kept, type LogBounds } from '../ledger/log-range.js';
 import { type ComparePace, comparePaceDefault, emptyComparison } from './comparison.js';
 import { findingsFrom } from './findings.js';
+import { noKeyLeases } from './key-leases.js';
 import { logBoundsDefault, sessionSilenceMs } from './limits.js';
 import { newReplica } from './replica-reads.js';
 import { spaceAtStart } from './space.js';
@@ -98,6 +99,8 @@ export function startState(
     silence: { afterMs: silenceMs, marks: [], lookAt: now, found: [], through: 0 },
     leaseTimes: {
       ends: new WeakMap(),
+      keyLeases: noKeyLeases(),
+      isExpiryNear: false,
       hasTakenOver: false,
       stalledMs: 0,
       tickedAt: now,

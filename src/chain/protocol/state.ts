@@ -7,6 +7,7 @@ import type { Lease, Ledger } from '../ledger/ledger.js';
 import type { Kept, LogBounds } from '../ledger/log-range.js';
 import type { Comparison } from './comparison.js';
 import type { Findings } from './findings.js';
+import type { KeyLeases } from './key-leases.js';
 import type { Evaluated, LeaseRequest, ReadRequest, Token } from './messages.js';
 
 export interface NodeIdentity extends Name {
@@ -57,6 +58,10 @@ export interface LeaseTime {
 export interface LeaseTimes {
   /** The head has not begun to count for a lease without a time. */
   ends: WeakMap<Lease, LeaseTime>;
+  /** Those that this head has granted. */
+  keyLeases: KeyLeases;
+  /** A key with a short TTL is about to expire, so the node must tick often. */
+  isExpiryNear: boolean;
   /** The head has begun to count for the leases that it took over. */
   hasTakenOver: boolean;
   /** The term of the standby in which `ends` were counted. */

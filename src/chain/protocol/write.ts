@@ -20,11 +20,12 @@ import { outcomeOf } from '../ledger/fold.js';
 import type { Ledger, Session } from '../ledger/ledger.js';
 import { whySessionInDoubt } from './doubts.js';
 import { Draft } from './draft.js';
-import { answerLeases } from './leases.js';
+import { answerLeases, endOutdatedLeases } from './leases.js';
 import {
   blockBytesMax,
   outcomesMax,
   outcomesTotalMax,
+  outdatedLeasesMin,
   stagedBytesMax,
   stagedEntriesMax,
 } from './limits.js';
@@ -54,7 +55,9 @@ export function onWritesReceived(
     for (const { token } of writes) turn.refuse(token, notHead(state));
     return;
   }
-  const draft = new Draft(state, stampOf(state, wall));
+  if (state.leaseTimes.keyLeases.outdated.size >= outdatedLeasesMin)
+    endOutdatedLeases(turn, now, wall);
+  const draft = new Draft(state, stampOf(state, wall), now);
   const { alarm } = state.space;
   for (const write of writes) {
     if (now >= write.deadline) continue;

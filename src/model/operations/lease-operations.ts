@@ -31,8 +31,9 @@ function ttlFault(ttlSeconds: number): KeychainError | undefined {
   return badRequest('ttl_seconds', message);
 }
 
-function fingerprintOfGrant(request: GrantLeaseRequest): number {
-  return fingerprintOfMessage(GrantLeaseRequest, { ...request, request: undefined });
+/** An older head does not see `forOneKey`, and must find the same fingerprint for a repeated request. */
+function fingerprintOfGrant({ ttlSeconds, id }: GrantLeaseRequest): number {
+  return fingerprintOfMessage(GrantLeaseRequest, { ttlSeconds, id, request: undefined });
 }
 
 function exists(): KeychainError {

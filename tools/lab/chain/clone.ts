@@ -41,10 +41,15 @@ function cloneEnds({ ledger, leaseTimes }: NodeState, copy: Ledger): WeakMap<Lea
 export function cloneNode(state: NodeState): NodeState {
   const { waiting } = state;
   const ledger = cloneLedger(state.ledger);
+  const { byId, byKey, outdated } = state.leaseTimes.keyLeases;
   return {
     ...state,
     ledger,
-    leaseTimes: { ...state.leaseTimes, ends: cloneEnds(state, ledger) },
+    leaseTimes: {
+      ...state.leaseTimes,
+      ends: cloneEnds(state, ledger),
+      keyLeases: { byId: new Map(byId), byKey: new Map(byKey), outdated: new Set(outdated) },
+    },
     given: new Map(state.given),
     held: new Map(state.held),
     seenStores: new Map(state.seenStores),

@@ -753,6 +753,13 @@ export const chain: readonly Mutant[] = [
     'return promiseMs(ttlSeconds * 1_000, 0 * timing.drift);',
   ),
   one(
+    'a key lease ends early although it has its key',
+    'R25',
+    'chain/protocol/key-leases.ts',
+    'return granted.has(id) && !staged.has(id) && !bytes.has(id);',
+    'return granted.has(id) && !staged.has(id) && bytes !== undefined;',
+  ),
+  one(
     'the end of a lease forgets the keys that are staged',
     'R25',
     'chain/ledger/leases.ts',
