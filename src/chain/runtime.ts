@@ -48,6 +48,7 @@ import { pings } from '../rpc/streams/pings.js';
 import type { Queue } from '../telemetry/metrics.js';
 import { ClusterClock } from './cluster-clock.js';
 import { inspect, queuesOf } from './inspect.js';
+import { LimitWatch, sampleMax, type Usage } from './near-limits.js';
 import { nodePipelines } from './pipelines.js';
 import { type ComparePace, comparePaceDefault } from './protocol/comparison.js';
 import { haveParted, step } from './protocol/core.js';
@@ -201,6 +202,7 @@ export class NodeHandle {
   readonly #views: SeenViews;
   readonly #synced: Subscription;
   readonly #ticks: Ticks;
+  readonly #limits = new LimitWatch();
   /** Streams that others opened. They close when this incarnation ends: the next one would not hear their messages. */
   readonly #accepted = new Set<Pick<Channel<never>, 'close'>>();
   readonly #now = (): number => this.#options.clock.monotonic();
@@ -524,10 +526,19 @@ export class NodeHandle {
       archive: this.#options.archiveVitals?.(),
       clientAuthUnset: this.#options.clientAuthUnset,
       engine: this.#options.engineName,
+      nearLimits: this.#limits.report(now, () => this.#usage()),
     });
     const { wall: wallMs, clockCorrectionMs } = this.#clusterClock.read();
     const own = { health: this.#options.health?.(), wallMs, clockCorrectionMs };
     return Object.assign(beat, { spare, version, records, vitals }, own);
+  }
+
+  #usage(): Usage {
+    const { ledger, bounds } = this.state;
+    const { index } = this.versions;
+    const max = bounds.keysMax ?? Number.POSITIVE_INFINITY;
+    const keys = { count: index.live.keys, max, sample: () => index.sample(sampleMax) };
+    return { leases: ledger.leases, users: ledger.committedUsers, keys, watches: this.watches };
   }
 
   /** Runs one operation; `timeoutMs` counts from now. Never rejects. */

@@ -491,3 +491,26 @@ t.test(
     ]);
   },
 );
+
+t.test('a limit that is near is one warning, which names the heaviest prefix', async (t) => {
+  const reportAt = (name: string, ...used: readonly number[]): StatusReport =>
+    reportOf(
+      ['a', 'b', 'c'].map(serving),
+      ['a', 'b', 'c'].map((id, at) => {
+        const limit = {
+          name,
+          used: used[at] ?? 0,
+          max: 100,
+          heaviest: 'sessions/',
+          heaviestShare: 0.9,
+        };
+        const nearLimits = limit.used > 0 ? { limits: [limit] } : undefined;
+        return node(id, { vitals: { ...NodeVitals.decode(new Uint8Array()), nearLimits } });
+      }),
+    );
+  const near = reportAt('leases', 80, 81, 80);
+  t.same([near.healthy, problemsOf(near)], [true, ['limit-near']]);
+  t.match(near.problems[0]?.message, /81 of at most 100 leases, about 90 % .* prefix sessions\//);
+  t.same(problemsOf(reportAt('watches', 0, 100)), ['limit-reached b']);
+  t.same(problemsOf(reportAt('leases')), []);
+});

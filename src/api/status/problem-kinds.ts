@@ -181,6 +181,15 @@ const rows = {
     meaning:
       'Two processes use incompatible protocol versions: [upgrade](upgrade.md) the one that `status` names.',
   },
+  'limit-reached': {
+    severity: 'warning',
+    meaning: 'Requests are refused at the [limit](limits.md) of leases, keys, users or watches.',
+  },
+  'limit-near': {
+    severity: 'warning',
+    meaning:
+      'Four fifths of the [limit](limits.md) of leases, keys, users or watches are used. The message names the heaviest prefix or role.',
+  },
   'client-auth-unset': {
     severity: 'warning',
     meaning:

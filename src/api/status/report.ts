@@ -16,6 +16,7 @@ import { chainProblems, lengthAdvice } from './chain-problems.js';
 import { coordinatorProblems } from './coordinator-problems.js';
 import { type CopiesReport, copiesProblems, copiesReport } from './copies.js';
 import { lifeProblems } from './life-problems.js';
+import { limitProblems } from './limit-problems.js';
 import { stallProblems } from './link-problems.js';
 import { memberProblems } from './member-problems.js';
 import { noSpaceOf, type Participant, participantsOf } from './participants.js';
@@ -197,6 +198,7 @@ function problemsIn(situation: Situation): readonly Problem[] {
     ...stallProblems(situation, ofMembers),
     ...copiesProblems(situation),
     ...spaceProblems(situation),
+    ...limitProblems(situation),
     ...versionProblems(situation),
     ...strangerProblems(situation),
     ...securityProblems(situation),

@@ -5,6 +5,7 @@ import { isIn, type NameRange } from '../../model/operations/key-range.js';
 import type { FoundLeases } from '../../model/operations/key-state.js';
 import type { LogRecord } from '../../model/operations/records.js';
 import {
+  type Lease,
   type LeaseChange,
   type Leases,
   type Ledger,
@@ -20,6 +21,9 @@ import {
  * A comparison (R18) folds entries over a part of the state that may have them already. So the fold takes a lease that it does
  * not know without complaint, and the simulator checks that keys and leases belong together.
  */
+
+/** The key that left each lease last, for `status`. It is no part of the state: nothing is decided by it, and it is not stored. */
+export const formerKeys = new WeakMap<Lease, string>();
 
 export function emptyLeases(): Leases {
   return {
@@ -180,7 +184,8 @@ function detach(leases: Leases, mapKey: string): void {
   const before = leases.attached.get(mapKey);
   if (before === undefined) return;
   leases.attached.delete(mapKey);
-  leases.granted.get(before.lease)?.keys.delete(mapKey);
+  const lease = leases.granted.get(before.lease);
+  if (lease?.keys.delete(mapKey)) formerKeys.set(lease, mapKey);
   addBytes(leases, before.lease, -bytesOf(mapKey));
 }
 

@@ -303,6 +303,15 @@ export class KeyIndex {
     }
   }
 
+  /** The middle key of at most so many leaves, each with the number of live keys that it stands for. */
+  *sample(most: number): Iterable<readonly [name: string, keys: number]> {
+    const stride = Math.ceil(this.#leaves.length / most);
+    for (let place = 0; place < this.#leaves.length; place += stride) {
+      const { names, keys } = this.#leaves.at(place);
+      if (keys > 0) yield [names.at(names.length >> 1), keys * stride];
+    }
+  }
+
   /** Looks at single keys only in the first and the last leaf, and in leaves that gained or lost a key after the revision. */
   count(range: NameRange, revision: number): number {
     const { first, last } = this.#placesOf(range);

@@ -43,6 +43,10 @@ export class WatchStream implements ChannelHandler<WatchRequest>, Reader {
     this.#sender = new WatchSender(channel, options.memory, () => this.#onDrain());
   }
 
+  get watches(): Iterable<ClientWatch> {
+    return this.#watches.values();
+  }
+
   get isFull(): boolean {
     return this.#sender.isFull;
   }

@@ -149,6 +149,13 @@ export class Watches {
     return this.#count;
   }
 
+  /** The first key of each watch. */
+  *keys(): Iterable<string> {
+    for (const stream of this.#streams)
+      for (const { keys } of stream.watches)
+        yield keys.type === 'key' ? keys.name : keys.type === 'prefix' ? keys.prefix : keys.from;
+  }
+
   /** Watches that lack changes which others were told of: they began in the past, or their clients do not keep up. */
   get behind(): number {
     let count = this.#near.count + this.#far.count;
