@@ -36,7 +36,7 @@ export async function startService(endpoints: readonly string[], name: string, u
 
       async greet(language: string): Promise<string> {
         const text = config.get(language)?.text ?? 'Hello';
-        return `${text}, visitor ${await counters.update('today', (count = 0) => count + 1)}`;
+        return `${text}, visitor ${await counters.modify('today', (count = 0) => count + 1)}`;
       },
 
       /** Waits until this instance is the leader. */
@@ -45,7 +45,7 @@ export async function startService(endpoints: readonly string[], name: string, u
         const whileLeader = { compare: [leadership.held] };
         return {
           closeBooks: () =>
-            counters.update(
+            counters.modify(
               ['today', 'total'],
               ([today = 0, total = 0]) => [0, total + today],
               whileLeader,

@@ -22,11 +22,18 @@ export function forEachName(text: string, visit: (start: number, end: number) =>
     if (text[at] === ':') visit(start, end);
     else if (text[at] === '"') {
       start = at;
-      do at = text.indexOf('"', at + 1);
-      while (isEscaped(text, at));
-      end = at + 1;
+      end = endOfString(text, start);
+      at = end - 1;
     }
   }
+}
+
+/** The offset behind the closing quote of a string in valid JSON. */
+export function endOfString(text: string, start: number): number {
+  let at = start;
+  do at = text.indexOf('"', at + 1);
+  while (isEscaped(text, at));
+  return at + 1;
 }
 
 function isEscaped(text: string, at: number): boolean {

@@ -6,6 +6,7 @@ import { Locks } from '../model/locks/locks.js';
 import { clientConnector } from '../net/tls/secure-connector.js';
 import { checkedMethods } from './checked-methods.js';
 import { clusterVerbs } from './cluster-verbs.js';
+import { jsonFormat, rawCodec, textFormat, ViewCodec } from './codec.js';
 import type { ConnectOptions, KeychainClient, LeaseClient } from './keychain-client.js';
 import {
   authMethods,
@@ -16,6 +17,7 @@ import {
   telemetryMethods,
   writeMethods,
 } from './methods.js';
+import { Modifier } from './modify.js';
 import { Operations } from './operations.js';
 import {
   authSignatures,
@@ -25,8 +27,8 @@ import {
   lockSignatures,
   standbySignatures,
 } from './options.js';
-import { rawCodec, Updates } from './update.js';
-import { jsonFormat, textFormat, ViewCodec, viewOf } from './views.js';
+import { runTxn } from './ttl-writes.js';
+import { viewOf } from './views.js';
 import { Watches } from './watches.js';
 
 export type { Reason } from '../base/errors.js';
@@ -62,6 +64,7 @@ export type { GetLoadResponse, GetTraceResponse, Span } from '../gen/keychaindb/
 export type * from '../model/locks/lock-client.js';
 export type { Comparison, Key, Transaction, TxnStep } from '../model/operations/transaction.js';
 export type * from './keychain-client.js';
+export { DELETE } from './keychain-client.js';
 
 /** Connects when the first operation needs it. */
 export function connect(options: ConnectOptions): KeychainClient {
@@ -77,12 +80,14 @@ export function connect(options: ConnectOptions): KeychainClient {
   const cluster = clusterVerbs({ addresses, clock, connector, token: () => login?.token() });
   const watches = new Watches({ clock, random, login, targets, operations });
   const watch: KeychainClient['watch'] = (keys = {}) => watches.open(keys);
-  const store = { ...readMethods(operations), ...writeMethods(operations), watch };
+  const timeoutOf = operations.timeoutOf.bind(operations);
+  const reads = readMethods(operations);
+  const txn: KeychainClient['txn'] = (steps, limits) => runTxn(operations, steps, limits);
+  const modifier = new Modifier({ store: { ...reads, txn }, clock, random, timeoutOf });
+  const store = { ...reads, ...writeMethods(operations, modifier), watch };
   const leases = leaseMethods(operations);
   const locks = new Locks({ store, leases, clock });
-  const timeoutOf = operations.timeoutOf.bind(operations);
-  const updates = new Updates({ store, clock, random, timeoutOf });
-  const parts = { store, watches, updates, clock, random, timeoutOf, closed: operations.closed };
+  const parts = { store, watches, modifier, clock, random, timeoutOf, closed: operations.closed };
   const hold: LeaseClient['hold'] = (ttlSeconds, limits) => locks.hold(ttlSeconds, limits);
   const close = (): void => {
     if (operations.closed.aborted) return;
@@ -99,7 +104,8 @@ export function connect(options: ConnectOptions): KeychainClient {
     }),
     standby: checkedMethods(standbyMethods(operations), standbySignatures),
     token: (limits) => operations.asUser(async () => login?.token(), limits),
-    update: updates.methodFor(rawCodec),
+    modify: modifier.modifyFor(rawCodec),
+    update: modifier.updateFor(rawCodec),
     ...telemetryMethods(operations),
     close,
     [Symbol.asyncDispose]: () => locks.releaseAll().then(close),

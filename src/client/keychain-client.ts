@@ -85,24 +85,61 @@ export interface OperationOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-export interface UpdateOptions extends OperationOptions {
-  /** Further conditions, such as `lock.held`. If one does not hold, the update rejects with CONDITION_FAILED. */
+/** How long a written key lives. Without either field, `put` and `compareAndSet` store it for ever, and other writes leave its lease as it is. */
+export interface Lifetime {
+  /** The key expires so many whole seconds after this write: it gets a lease of its own. */
+  readonly ttlSeconds?: number | undefined;
+  /** The key is deleted when this lease ends. */
+  readonly lease?: string | undefined;
+}
+
+export interface ModifyOptions extends OperationOptions, Lifetime {
+  /** Further conditions, such as `lock.held`. If one does not hold, the call rejects with CONDITION_FAILED. */
   readonly compare?: readonly Comparison[];
 }
 
+export type UpdateOptions = ModifyOptions;
+
 export type Change<Present, Next> = (present: Present) => Next | Promise<Next>;
+
+/** The function of `modify` returns this to delete a key. */
+export const DELETE: unique symbol = Symbol.for('keychaindb.DELETE');
+
+/** A new value, DELETE, or undefined to leave the key as it is. */
+export type Modified<Input> = Input | Frozen<Input> | typeof DELETE | undefined;
+
+/** The compiler takes the literals that the function of `modify` returns for read-only. */
+export type Frozen<Value> = Value extends (...args: never[]) => unknown
+  ? Value
+  : { readonly [Name in keyof Value]: Frozen<Value[Name]> };
+
+/** A key of a view, for `modify` of the client. */
+export interface TypedKey<Value, Input = Value> {
+  readonly name: string;
+  /** Only for the compiler. */
+  readonly '~types'?: { readonly value: Value; readonly input: Input };
+}
+
+export type AnyKey = Key | TypedKey<unknown, unknown>;
+
+/** What the function of `modify` gets for a key, or for a list of keys. A plain key has the type `Plain`. */
+export type PresentAt<Keys, Plain> = Keys extends readonly unknown[]
+  ? { -readonly [At in keyof Keys]: PresentAt<Keys[At], Plain> }
+  : (Keys extends TypedKey<infer Value, unknown> ? Value : Plain) | undefined;
+
+/** What it may return. */
+export type ModifiedAt<Keys, Plain> = Keys extends readonly unknown[]
+  ? { readonly [At in keyof Keys]: ModifiedAt<Keys[At], Plain> } | undefined
+  : Modified<Keys extends TypedKey<unknown, infer Input> ? Input : Plain>;
+
+export type Truthy<Value> = Exclude<Value, false | 0 | '' | null | undefined>;
 
 export interface MembersOptions extends OperationOptions {
   /** Takes the view of any coordinator, even while there is no leader; otherwise the view is at least as new as the call. */
   readonly stale?: boolean;
 }
 
-export interface PutOptions extends OperationOptions {
-  /** The key goes when this lease ends. By default the key belongs to no lease, even if it did before. */
-  readonly lease?: string;
-  /** The key goes after this time: it gets a lease of its own. */
-  readonly ttlSeconds?: number;
-}
+export interface PutOptions extends OperationOptions, Lifetime {}
 
 /** Of every read. */
 export interface ReadOptions extends OperationOptions {
@@ -292,15 +329,23 @@ export interface KeychainClient extends AsyncDisposable {
   /** The same with text. */
   text<Value = string>(prefix: string, schema?: Schema<unknown, Value>): TypedView<Value, string>;
   /**
-   * Replaces a value with the result of `change`, and resolves with that. Undefined stands for an absent key, so returning it deletes the key.
-   * If somebody else writes in between, `change` runs again; after `timeoutMs` of conflicts the call rejects with CONDITION_FAILED. A key keeps its lease.
+   * Stores the value that `change` returns, and resolves with it. `change` gets undefined for an absent key. If it returns nothing,
+   * nothing changes; DELETE deletes the key. If somebody else writes in between, `change` runs again; after `timeoutMs` of conflicts
+   * the call rejects with CONDITION_FAILED. A value that is changed in place and not returned rejects with BAD_REQUEST.
+   * Several keys, also of different views, change all at once: `change` gets a list, and returns one result for each key, or nothing.
    */
+  modify<const Keys extends AnyKey | readonly AnyKey[], const Next extends ModifiedAt<Keys, Key>>(
+    keys: Keys,
+    change: Change<PresentAt<Keys, Uint8Array>, Next>,
+    options?: ModifyOptions,
+  ): Promise<Next>;
+  /** @deprecated Use `modify`. Here a function that returns nothing deletes the key. */
   update<Next extends Key | undefined>(
     key: Key,
     change: Change<Uint8Array | undefined, Next>,
     options?: UpdateOptions,
   ): Promise<Next>;
-  /** The same for several keys, all at once. */
+  /** @deprecated Use `modify`. */
   update<Next extends Key | undefined>(
     keys: readonly Key[],
     change: Change<(Uint8Array | undefined)[], readonly Next[]>,
@@ -334,7 +379,7 @@ export interface KeychainClient extends AsyncDisposable {
     key: Key,
     revision: number,
     value: Key,
-    options?: OperationOptions,
+    options?: PutOptions,
   ): Promise<PutResponse | undefined>;
   /** Deletes a key under the same condition. */
   compareAndDelete(
@@ -346,9 +391,9 @@ export interface KeychainClient extends AsyncDisposable {
    * Adds to a decimal integer of 64 bits, which the key has as text, and returns the sum. An absent key counts as 0. Rejects with
    * CONDITION_FAILED if the value is no such integer.
    */
-  increment(key: Key, by?: number | bigint, options?: OperationOptions): Promise<bigint>;
+  increment(key: Key, by?: number | bigint, options?: PutOptions): Promise<bigint>;
   /** Puts bytes behind the value; an absent key counts as an empty value. */
-  append(key: Key, value: Key, options?: OperationOptions): Promise<PutResponse>;
+  append(key: Key, value: Key, options?: PutOptions): Promise<PutResponse>;
   /**
    * Makes history begin at a revision: older states can't be read any more. Rejects with REVISION_NOT_FOUND if there is no such
    * revision yet.
@@ -430,23 +475,82 @@ export interface SchemaIssue {
 export interface TypedView<Value, Input = Value> {
   /** Undefined if the key is absent. */
   get(key: string, options?: GetOptions): Promise<Value | undefined>;
-  /** All keys in order, as of one revision. */
-  list(options?: GetOptions): Promise<Map<string, Value>>;
+  /** Keys in order, as of one revision; by default all. */
+  list(options?: ListOptions): Promise<Listed<Value>>;
   put(key: string, value: Input, options?: PutOptions): Promise<PutResponse>;
   delete(key: string, options?: OperationOptions): Promise<DeleteResponse>;
-  /** As `update` of the client. */
+  /** Deletes all keys of the view that begin with the prefix, at once, and resolves with their number. '' means the whole view. */
+  deletePrefix(prefix: string, options?: OperationOptions): Promise<number>;
+  /** Names a key for `modify` of the client. Its lifetime replaces that of the call. */
+  key(key: string, lifetime?: Lifetime): TypedKey<Value, Input>;
+  /** As `modify` of the client. */
+  modify<const Keys extends string | readonly string[], const Next extends ModifiedAt<Keys, Input>>(
+    keys: Keys,
+    change: Change<PresentAt<Keys, Value>, Next>,
+    options?: ModifyOptions,
+  ): Promise<Next>;
+  /** @deprecated Use `modify`. Here a function that returns nothing deletes the key. */
   update<Next extends Input | undefined>(
     key: string,
     change: Change<Value | undefined, Next>,
     options?: UpdateOptions,
   ): Promise<Next>;
+  /** @deprecated Use `modify`. */
   update<Next extends Input | undefined>(
     keys: readonly string[],
     change: Change<(Value | undefined)[], readonly Next[]>,
     options?: UpdateOptions,
   ): Promise<Next[]>;
+  /** As `watch` of the client, with the names and values of the view. */
+  watch(options?: ViewWatchOptions): ViewWatch<Value>;
   /** Loads all keys, and keeps them up to date. The signal also closes the map. */
   live(options?: OperationOptions): Promise<LiveMap<Value>>;
+}
+
+export interface ListOptions extends GetOptions {
+  /** Only the keys of the view that begin with this. Their names still include it. */
+  readonly prefix?: string | undefined;
+  /** At most so many keys. */
+  readonly limit?: number | undefined;
+  /** From the list before, with the same other options: its next keys, as of the same revision. */
+  readonly page?: Uint8Array | undefined;
+  readonly descending?: boolean;
+}
+
+export interface Listed<Value> extends Map<string, Value> {
+  /** A watch from the next revision on has all later changes. */
+  readonly revision: number;
+  /** Undefined: there are no further keys. */
+  readonly page: Uint8Array | undefined;
+}
+
+/** `key` and `prefix` are names within the view; neither: the whole view. */
+export interface ViewWatchOptions
+  extends Omit<WatchOptions, 'key' | 'prefix' | 'from' | 'to' | 'previous'> {
+  readonly key?: string;
+  readonly prefix?: string;
+}
+
+export interface ViewWatch<Value> extends AsyncIterable<ViewChanges<Value>>, AsyncDisposable {
+  /** As in `Watch`. */
+  ready(): Promise<void>;
+}
+
+export interface ViewChanges<Value> {
+  readonly revision: number;
+  /** A bad value does not end the watch: its change has an `error`, which reading `value` throws. */
+  readonly changes: readonly ViewChange<Value>[];
+}
+
+export type ViewChange<Value> = { readonly key: string; readonly error?: KeychainError } & (
+  | { readonly deleted: false; readonly value: Value }
+  | { readonly deleted: true; readonly value: undefined }
+);
+
+export interface UntilOptions {
+  /** Rejects with DEADLINE after this time; by default it waits for as long as the map is open. */
+  readonly timeoutMs?: number;
+  readonly signal?: AbortSignal | undefined;
 }
 
 /**
@@ -465,5 +569,10 @@ export interface LiveMap<Value> extends ReadonlyMap<string, Value>, AsyncDisposa
   onChange(listener: (keys: readonly string[]) => void): () => void;
   /** Resolves when the map has every write that was acknowledged before this call. */
   sync(options?: OperationOptions): Promise<void>;
+  /** Calls the condition now and after each change, and resolves with its first truthy result. Rejects if it throws, or the map stops. */
+  until<Found>(
+    condition: (map: LiveMap<Value>) => Found,
+    options?: UntilOptions,
+  ): Promise<Truthy<Found>>;
   close(): void;
 }

@@ -1,14 +1,21 @@
 import { noBytes } from '../base/bytes.js';
 import type { Cancel, Clock } from '../base/clock.js';
-import { KeychainError } from '../base/errors.js';
+import { badRequest, KeychainError } from '../base/errors.js';
 import type { Random } from '../base/random.js';
 import { onAbort } from '../base/signals.js';
 import type { RangeEntry } from '../gen/keychaindb/v1/kv.js';
 import { Backoff } from '../rpc/retry/backoff.js';
 import { meanings } from '../rpc/retry/retry.js';
 import { cancelled, clientClosed, pauseUnless } from './cancellation.js';
-import { withStack } from './checked-methods.js';
-import type { KeychainClient, LiveMap, OperationOptions } from './keychain-client.js';
+import { withCallerStack, withStack } from './checked-methods.js';
+import type {
+  KeychainClient,
+  LiveMap,
+  OperationOptions,
+  Truthy,
+  UntilOptions,
+} from './keychain-client.js';
+import { checkOptions } from './options.js';
 import type { ClientWatch, Watches } from './watches.js';
 
 /*
@@ -51,6 +58,8 @@ interface Question {
 /** Milliseconds between two questions, and for which an answer keeps the map current. */
 const askMs = 1_000;
 export const currentMs = 3_000;
+/** Node runs a longer timer at once. */
+const timerMsMax = 2 ** 31 - 1;
 
 export class FollowingMap<Value> extends Map<string, Value> implements LiveMap<Value> {
   revision = 0;
@@ -132,6 +141,51 @@ export class FollowingMap<Value> extends Map<string, Value> implements LiveMap<V
     throw withStack(
       this.signal.reason ?? (options.signal?.aborted ? cancelled(options.signal) : late),
     );
+  }
+
+  until<Found>(
+    condition: (map: LiveMap<Value>) => Found,
+    options: UntilOptions = {},
+  ): Promise<Truthy<Found>> {
+    return withCallerStack(() => this.#until(condition, options));
+  }
+
+  /** The condition runs within each change, so it misses no state that the map has had. */
+  async #until<Found>(
+    condition: (map: LiveMap<Value>) => Found,
+    options: UntilOptions,
+  ): Promise<Truthy<Found>> {
+    if (typeof condition !== 'function')
+      throw badRequest('condition', 'condition is not a function');
+    checkOptions(options, ['timeoutMs', 'signal'], 'until');
+    const { timeoutMs, signal } = options;
+    if (signal?.aborted) throw cancelled(signal);
+    const cancels: Cancel[] = [];
+    return new Promise<Truthy<Found>>((resolve, reject) => {
+      const check = (): void => {
+        try {
+          this.signal.throwIfAborted();
+          const found = condition(this);
+          if (found instanceof Promise)
+            throw badRequest('condition', 'condition returns a promise: it must not be async');
+          if (found) resolve(found as Truthy<Found>);
+        } catch (error) {
+          reject(error);
+        }
+      };
+      const late = (): void =>
+        reject(new KeychainError('DEADLINE', `the condition did not hold within ${timeoutMs} ms`));
+      cancels.push(
+        this.onChange(check),
+        onAbort(this.signal, check),
+        onAbort(signal, () => reject(cancelled(signal))),
+      );
+      const waitMs = Number(timeoutMs ?? Number.POSITIVE_INFINITY);
+      if (waitMs <= timerMsMax) cancels.push(this.#parts.clock.after(Math.max(0, waitMs), late));
+      check();
+    }).finally(() => {
+      for (const cancel of cancels) cancel();
+    });
   }
 
   close(): void {

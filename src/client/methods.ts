@@ -1,5 +1,5 @@
 import { fromHex, noBytes } from '../base/bytes.js';
-import { badRequest, isUnanswered, KeychainError } from '../base/errors.js';
+import { badRequest, KeychainError } from '../base/errors.js';
 import { checkedSize } from '../base/message-check.js';
 import type { Encoder } from '../base/message-writer.js';
 import type { AuthChange, Permission } from '../gen/keychaindb/v1/auth.js';
@@ -14,12 +14,13 @@ import {
   SetMinCopiesRequest,
   CoordinatorService as service,
 } from '../gen/keychaindb/v1/coordinator.js';
-import type { HistoryResponse, PutRequest, PutResponse } from '../gen/keychaindb/v1/kv.js';
+import type { HistoryResponse } from '../gen/keychaindb/v1/kv.js';
 import { SetLogLevelRequest, TelemetryService } from '../gen/keychaindb/v1/telemetry.js';
 import { accesses, keyAlone, type Range } from '../model/auth/need.js';
+import { incremented, integerOf } from '../model/operations/branch.js';
 import { checkedRangeOf } from '../model/operations/key-range.js';
 import { leaseIdOf } from '../model/operations/lease.js';
-import { bytesOf, listOf, txnRequestOf, wholeOf } from '../model/operations/transaction.js';
+import { amountOf, bytesOf, listOf, wholeOf } from '../model/operations/transaction.js';
 import { checkBounds, objectOf, rangeFields } from '../model/operations/written-fields.js';
 import type { Definition } from '../rpc/method.js';
 import type { ClusterVerbs } from '../rpc/retry/cluster-verbs.js';
@@ -34,8 +35,10 @@ import type {
   OperationOptions,
   PermittedKeys,
 } from './keychain-client.js';
+import { hasLifetime, lifetimeOf, type Modifier } from './modify.js';
 import type { Operations } from './operations.js';
 import { getRequestOf, historyRequestOf, keyOrRangeOf, rangeRequestOf } from './read-requests.js';
+import { putWithTtl, runTxn } from './ttl-writes.js';
 
 /*
  * The methods of a client; keychain-client.ts has their types, and says what they do. Each one turns its arguments into a request.
@@ -76,9 +79,10 @@ type TxnMethod = 'txn' | 'compareAndSet' | 'compareAndDelete' | 'increment' | 'a
 
 export function writeMethods(
   operations: Operations,
+  modifier: Modifier,
 ): Methods<'put' | 'delete' | 'compact' | 'raiseRevision' | TxnMethod> {
-  const txn: KeychainClient['txn'] = async (transaction, options) =>
-    operations.run('txn', txnRequestOf(transaction), options);
+  const txn: KeychainClient['txn'] = (transaction, options) =>
+    runTxn(operations, transaction, options);
   return {
     async put(key, value, options = {}) {
       const entry = {
@@ -106,9 +110,10 @@ export function writeMethods(
       }
     },
     txn,
-    async compareAndSet(key, revision, value, options) {
+    async compareAndSet(key, revision, value, options = {}) {
       const compare = [{ key, revision }];
-      const response = await txn({ compare, success: [{ put: key, value }] }, options);
+      const success = [{ put: key, value, ...lifetimeOf(options) }];
+      const response = await txn({ compare, success }, options);
       return response.succeeded ? response : undefined;
     },
     async compareAndDelete(key, revision, options) {
@@ -117,41 +122,26 @@ export function writeMethods(
       return response.succeeded ? response : undefined;
     },
     async increment(key, by = 1, options = {}) {
-      const { results } = await txn({ success: [{ increment: key, by }] }, options);
-      return BigInt(Buffer.from(results[0]?.object?.value ?? []).toString());
+      if (!hasLifetime(options)) {
+        const { results } = await txn({ success: [{ increment: key, by }] }, options);
+        return BigInt(Buffer.from(results[0]?.object?.value ?? []).toString());
+      }
+      const amount = amountOf(by);
+      if (integerOf(amount) === undefined) throw badRequest('by', 'by is no integer of 64 bits');
+      const add = (present: Uint8Array | undefined): Uint8Array => {
+        const sum = incremented(present, amount);
+        if (sum instanceof KeychainError) throw sum;
+        return sum;
+      };
+      return BigInt(Buffer.from((await modifier.replace(key, add, options)).value).toString());
     },
-    append: (key, value, options) => txn({ success: [{ append: key, value }] }, options),
+    async append(key, value, options = {}) {
+      if (!hasLifetime(options)) return txn({ success: [{ append: key, value }] }, options);
+      const end = bytesOf(value, 'value');
+      const add = (present: Uint8Array = noBytes): Uint8Array => Buffer.concat([present, end]);
+      return (await modifier.replace(key, add, options)).response;
+    },
   };
-}
-
-/** The key gets a lease of its own. */
-async function putWithTtl(
-  operations: Operations,
-  entry: PutRequest,
-  ttlSeconds: number,
-  options: OperationOptions,
-): Promise<PutResponse> {
-  if (entry.lease !== undefined)
-    throw badRequest('ttlSeconds', 'a put has a lease or ttlSeconds, not both');
-  const { clock } = operations;
-  const deadline = clock.monotonic() + operations.timeoutOf(options);
-  const { id } = await operations.run('grantLease', { ttlSeconds, request: undefined }, options);
-  try {
-    return await operations.run(
-      'put',
-      { ...entry, lease: id },
-      { ...options, timeoutMs: deadline - clock.monotonic() },
-    );
-  } catch (thrown) {
-    // If the put may have been applied, the end of the lease would delete the key early.
-    if (!isUnanswered(thrown)) {
-      const revoked = operations
-        .run('revokeLease', { id, request: undefined }, { ...options, signal: undefined })
-        .catch(() => undefined);
-      if (!options.signal?.aborted) await revoked;
-    }
-    throw thrown;
-  }
 }
 
 /** Keepalives in the time that a lease lasts. */

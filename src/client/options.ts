@@ -26,7 +26,7 @@ export interface Signature {
   /** The names of the arguments before the options. */
   readonly args: readonly string[];
   readonly options: readonly string[];
-  /** The method returns an iterable, so it throws where others reject. */
+  /** The method returns no promise, so it throws where others reject. */
   readonly iterates?: true;
 }
 
@@ -63,6 +63,7 @@ const ofRange = [
   'findTime',
   'withTime',
 ];
+const ofLifetime = ['lease', 'ttlSeconds'];
 const ofHistory = [...ofRead, 'limit', 'before', 'withTime'];
 const ofWatch = [
   'key',
@@ -82,14 +83,15 @@ export const clientSignatures: Signatures<Omit<KeychainClient, 'json' | 'text'>>
   history: call(['key'], ...ofHistory),
   versions: iteration(['key'], ...ofHistory),
   watch: iteration([], ...ofWatch),
-  put: call(['key', 'value'], 'lease', 'ttlSeconds'),
-  update: call(['key', 'change'], 'compare'),
+  put: call(['key', 'value'], ...ofLifetime),
+  modify: call(['key', 'change'], 'compare', ...ofLifetime),
+  update: call(['key', 'change'], 'compare', ...ofLifetime),
   delete: call(['key']),
   txn: call(['transaction']),
-  compareAndSet: call(['key', 'revision', 'value']),
+  compareAndSet: call(['key', 'revision', 'value'], ...ofLifetime),
   compareAndDelete: call(['key', 'revision']),
-  increment: call(['key', 'by']),
-  append: call(['key', 'value']),
+  increment: call(['key', 'by'], ...ofLifetime),
+  append: call(['key', 'value'], ...ofLifetime),
   compact: call(['revision']),
   raiseRevision: call(['revision']),
   token: call([]),
@@ -117,10 +119,14 @@ export const standbySignatures: Signatures<KeychainClient['standby']> = {
 
 export const viewSignatures: Signatures<TypedView<unknown>> = {
   get: clientSignatures.get,
-  list: call([], ...ofRead, 'revision'),
+  list: call([], ...ofRead, 'revision', 'prefix', 'limit', 'page', 'descending'),
   put: clientSignatures.put,
   delete: clientSignatures.delete,
+  deletePrefix: call(['prefix']),
+  key: { args: ['key'], options: ofLifetime, iterates: true },
+  modify: clientSignatures.modify,
   update: clientSignatures.update,
+  watch: iteration([], 'key', 'prefix', 'revision', 'puts', 'deletions', 'gather', 'progress'),
   live: call([]),
 };
 

@@ -1,145 +1,133 @@
-import { isUtf8 } from 'node:buffer';
-import { asBuffer, toHex } from '../base/bytes.js';
+import { noBytes } from '../base/bytes.js';
 import { badRequest, KeychainError } from '../base/errors.js';
-import { parseExactly } from '../base/json-text.js';
-import { bytesOf } from '../model/operations/transaction.js';
-import { checkedMethods } from './checked-methods.js';
-import type { KeychainClient, Schema, SchemaIssue, TypedView } from './keychain-client.js';
+import type { KeyChange } from '../gen/keychaindb/v1/kv.js';
+import { wholeOf } from '../model/operations/transaction.js';
+import { checkedMethods, withStack } from './checked-methods.js';
+import type { ViewCodec } from './codec.js';
+import type {
+  KeychainClient,
+  Listed,
+  ListOptions,
+  TypedView,
+  ViewChange,
+  ViewChanges,
+  ViewWatch,
+  ViewWatchOptions,
+} from './keychain-client.js';
 import { FollowingMap, type LiveParts } from './live-map.js';
+import { type Modifier, ViewKey } from './modify.js';
 import { viewSignatures } from './options.js';
-import type { Codec, Updates } from './update.js';
 
 export interface ViewParts extends LiveParts {
-  readonly store: LiveParts['store'] & Pick<KeychainClient, 'get' | 'entries' | 'put' | 'delete'>;
-  readonly updates: Updates;
+  readonly store: Pick<KeychainClient, 'get' | 'range' | 'put' | 'delete' | 'txn'>;
+  readonly modifier: Modifier;
 }
 
-interface Format {
-  readonly name: string;
-  parse(text: string): unknown;
-  /** Throws, or returns no string, if the value has no such form. */
-  print(value: unknown): unknown;
-}
-
-export const jsonFormat: Format = {
-  name: 'JSON',
-  parse: parseExactly,
-  print: (value) => JSON.stringify(value, lossless),
-};
-export const textFormat: Format = { name: 'text', parse: (text) => text, print: (value) => value };
-
-/** JSON would store these as null or `{}`. */
-function lossless(_name: string, value: unknown): unknown {
-  const isLost =
-    typeof value === 'number'
-      ? !Number.isFinite(value)
-      : [Map, Set, Promise].some((kind) => value instanceof kind);
-  if (isLost) throw new TypeError('JSON has no such value');
-  return value;
-}
+/** Keys in one request of a list. */
+const pageKeys = 1_000;
 
 /** Throws BAD_REQUEST. */
 export function viewOf<Value, Input>(
   parts: ViewParts,
   codec: ViewCodec<Value>,
 ): TypedView<Value, Input> {
-  const { store, updates } = parts;
+  const { store, modifier } = parts;
   const view: TypedView<Value, Input> = {
     async get(name, options) {
       const key = codec.keyOf(name);
       const found = await store.get(key, options);
       return found && codec.decode(found.value, key);
     },
-    async list(options) {
-      const all = new Map<string, Value>();
-      for await (const { key, value } of store.entries({ ...options, prefix: codec.prefix })) {
-        all.set(codec.nameOf(key), await codec.decode(value, key));
-      }
-      return all;
-    },
+    list: (options = {}) => list(parts, codec, options),
     async put(name, value, options) {
       const key = codec.keyOf(name);
       return store.put(key, await codec.encode(value, key), options);
     },
     delete: (name, options) => store.delete(codec.keyOf(name), options),
-    update: updates.methodFor(codec),
+    async deletePrefix(prefix, options) {
+      const deleteRange = { prefix: codec.keyOf(prefix, 'prefix') };
+      const { results } = await store.txn({ success: [{ deleteRange }] }, options);
+      return results[0]?.deleted ?? 0;
+    },
+    key: (name, lifetime = {}) => new ViewKey(modifier, codec, name, lifetime),
+    modify: modifier.modifyFor(codec),
+    update: modifier.updateFor(codec),
+    watch: (options = {}) => watch(parts, codec, options),
     live: (options = {}) => FollowingMap.open(parts, codec, options),
   };
   return checkedMethods<TypedView<Value, Input>>(view, viewSignatures);
 }
 
-/** Its errors name the key. Those of the parser are dropped: they quote the value, which may be a secret. */
-export class ViewCodec<Value> implements Codec {
-  readonly prefix: Uint8Array;
-  readonly #format: Format;
-  readonly #schema: Schema<unknown, Value> | undefined;
-
-  constructor(format: Format, prefix: string, schema?: Schema<unknown, Value>) {
-    if (schema !== undefined && typeof schema?.['~standard']?.validate !== 'function') {
-      throw badRequest('schema', 'schema is no Standard Schema: pass the validator itself');
-    }
-    this.prefix = bytesOf(prefix, 'prefix');
-    this.#format = format;
-    this.#schema = schema;
+async function list<Value>(
+  { store }: ViewParts,
+  codec: ViewCodec<Value>,
+  options: ListOptions,
+): Promise<Listed<Value>> {
+  const prefix = codec.keyOf(options.prefix ?? '', 'prefix');
+  const limit = wholeOf(options.limit ?? Number.MAX_SAFE_INTEGER, 'limit');
+  if (limit === 0) throw badRequest('limit', 'limit is 0: leave it out to list all keys');
+  const all = new Map<string, Value>();
+  for (let page = options.page ?? noBytes; ; ) {
+    const keys = Math.min(limit - all.size, pageKeys);
+    const answer = await store.range({ ...options, prefix, page, limit: keys });
+    for (const { key, value } of answer.entries)
+      all.set(codec.nameOf(key), await codec.decode(value, key));
+    page = answer.page;
+    if (page.length > 0 && all.size < limit) continue;
+    // Not enumerable, so that the result still equals a plain Map.
+    return Object.defineProperties(all, {
+      revision: { value: answer.revision },
+      page: { value: page.length > 0 ? page : undefined },
+    }) as Listed<Value>;
   }
+}
 
-  readonly keyOf = (name: unknown): Uint8Array =>
-    Buffer.concat([this.prefix, bytesOf(name as string, 'key')]);
+function watch<Value>(
+  { watches }: ViewParts,
+  codec: ViewCodec<Value>,
+  { key, prefix, ...options }: ViewWatchOptions,
+): ViewWatch<Value> {
+  if (key !== undefined && prefix !== undefined)
+    throw badRequest('key', 'key stands beside prefix: name one key, or a prefix');
+  const keys =
+    key === undefined ? { prefix: codec.keyOf(prefix ?? '', 'prefix') } : { key: codec.keyOf(key) };
+  const raw = watches.open({ ...options, ...keys });
+  return {
+    ready: () => raw.ready(),
+    [Symbol.asyncDispose]: async () => raw[Symbol.asyncDispose](),
+    // No generator: its `return` would wait for a pending `next`.
+    [Symbol.asyncIterator]: (): AsyncIterator<ViewChanges<Value>> => ({
+      async next() {
+        const next = await raw.next();
+        if (next.done) return { done: true, value: undefined };
+        const changes = await Promise.all(next.value.changes.map((each) => changeOf(codec, each)));
+        return { done: false, value: { revision: next.value.revision, changes } };
+      },
+      async return() {
+        await raw.return();
+        return { done: true, value: undefined };
+      },
+    }),
+  };
+}
 
-  /** Keys that are not UTF-8 still get different names. */
-  nameOf(key: Uint8Array): string {
-    const name = asBuffer(key).subarray(this.prefix.length);
-    return isUtf8(name) ? name.toString() : `\ufffd${toHex(name)}`;
-  }
-
-  async encode(value: unknown, key: Uint8Array): Promise<Uint8Array> {
-    let bytes: Uint8Array;
-    try {
-      bytes = bytesOf(this.#format.print(value) as string, 'value');
-    } catch {
-      throw badValue(key, `cannot be stored as ${this.#format.name}`);
-    }
-    // The schema checks what readers will get, which may differ from the value: JSON turns a Date into a string.
-    await this.decode(bytes, key);
-    return bytes;
-  }
-
-  async decode(bytes: Uint8Array, key: Uint8Array): Promise<Value> {
-    if (!isUtf8(key)) throw badValue(key, 'has a key that is not UTF-8');
-    if (!isUtf8(bytes)) throw badValue(key, 'is not UTF-8');
-    let value: unknown;
-    try {
-      value = this.#format.parse(asBuffer(bytes).toString());
-    } catch {
-      throw badValue(key, `is not ${this.#format.name}`);
-    }
-    const standard = this.#schema?.['~standard'];
-    if (standard === undefined) return value as Value;
-    const result = await (async () => standard.validate(value))().catch((cause: unknown) => {
-      throw badValue(key, 'made the schema throw', cause);
-    });
-    if (!result.issues) return result.value;
-    throw badValue(
+async function changeOf<Value>(
+  codec: ViewCodec<Value>,
+  change: KeyChange,
+): Promise<ViewChange<Value>> {
+  const key = codec.nameOf(change.key);
+  if (change.deleted) return { key, deleted: true, value: undefined };
+  try {
+    return { key, deleted: false, value: await codec.decode(change.value, change.key) };
+  } catch (thrown) {
+    const error = KeychainError.from(thrown);
+    return {
       key,
-      `is invalid: ${Array.from(result.issues, issueText).join('; ')}`,
-      result.issues,
-    );
+      deleted: false,
+      error,
+      get value(): Value {
+        throw withStack(error);
+      },
+    };
   }
-}
-
-function issueText({ path = [], message }: SchemaIssue): string {
-  const place = Array.from(path, (step) => String(typeof step === 'object' ? step.key : step)).join(
-    '.',
-  );
-  return place === '' ? message : `${place}: ${message}`;
-}
-
-function badValue(bytes: Uint8Array, what: string, cause?: unknown): KeychainError {
-  const key = asBuffer(bytes).toString();
-  return new KeychainError(
-    'BAD_REQUEST',
-    `the value of ${JSON.stringify(key)} ${what}`,
-    { key },
-    cause,
-  );
 }

@@ -2,7 +2,7 @@ import { deepStrictEqual, throws } from 'node:assert';
 import fc from 'fast-check';
 import t from 'tap';
 import { parseJson } from '../../src/base/json-input.js';
-import { jsonFormat } from '../../src/client/views.js';
+import { jsonFormat } from '../../src/client/codec.js';
 
 const seed = Number(process.env['SEED'] ?? Date.now() % 2 ** 31);
 t.comment(`SEED=${seed}`);

@@ -48,7 +48,7 @@ t.test('an argument that would be misread is refused, and its field is named', a
     ['ttl', ['put', 'a', '', { ttl: 5 }]],
     ['options', ['put', 'a', '', '7']],
     ['prefix', ['delete', 'a', { prefix: true }]],
-    ['lease', ['compareAndSet', 'a', 0, '', { lease: '7' }]],
+    ['leaseId', ['compareAndSet', 'a', 0, '', { leaseId: '7' }]],
     ['prefx', ['range', { prefx: 'a' }]],
     ['findTime', ['get', 'k', { findTime: 1 }]],
     ['at', ['get', 'k', { at: 1 }]],

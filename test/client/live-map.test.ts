@@ -4,10 +4,10 @@ import t from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
 import { KeychainError, type Reason } from '../../src/base/errors.js';
 import type { RangeOptions } from '../../src/client/client.js';
+import { jsonFormat, ViewCodec } from '../../src/client/codec.js';
 import type { LiveMap } from '../../src/client/keychain-client.js';
 import { currentMs, FollowingMap } from '../../src/client/live-map.js';
 import { Rotation } from '../../src/client/rotation.js';
-import { jsonFormat, ViewCodec } from '../../src/client/views.js';
 import { Watches } from '../../src/client/watches.js';
 import {
   KeyChange,

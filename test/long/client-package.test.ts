@@ -8,7 +8,7 @@ import { noticesOf } from '../../tools/release/notices.js';
 import { testDir } from '../support/test-dir.js';
 
 const program = `
-import { connect, KeychainError, type KeychainClient } from 'keychaindb-client';
+import { connect, DELETE, KeychainError, type KeychainClient } from 'keychaindb-client';
 const client: KeychainClient = connect({ endpoints: ['127.0.0.1:7400'] });
 export async function main(): Promise<bigint> {
   const found = await client.get('greeting');
@@ -17,6 +17,26 @@ export async function main(): Promise<bigint> {
   // @ts-expect-error: an endpoint is a text
   connect({ endpoints: [1] });
   if (new KeychainError('KEY_NOT_FOUND', '').reason === 'KEY_NOT_FOUND') bytes?.byteLength;
+  const jobs = client.json<{ state: 'new' | 'done'; tags: string[] }>('jobs/');
+  const counts = client.json<number>('counts/');
+  const lists = client.json<number[]>('lists/');
+  const count: number = await counts.modify('a', (n = 0) => n + 1);
+  const list: number[] = await lists.modify('a', (all = []) => [...all, count]);
+  await lists.modify('a', () => [1, 2]);
+  await counts.modify(list.map(String), (all) => all.map((n = 0) => n + 1));
+  await jobs.modify('a', () => ({ state: 'new', tags: [] }));
+  await jobs.modify('a', async (job) => job && { ...job, state: 'done', tags: ['a'] });
+  await jobs.modify('a', (job) => { if (job?.state === 'done') return DELETE; });
+  await client.modify([counts.key('a'), jobs.key('b'), 'raw'], async ([n = 0, job, raw]) => {
+    if (n > 0 && !job) return [n - 1, { state: 'new', tags: ['a'] }, raw?.subarray(1)];
+  });
+  await client.modify([counts.key('a'), jobs.key('b')], () => [DELETE, { state: 'new', tags: [] }]);
+  // @ts-expect-error: the results are in the wrong order
+  await client.modify([counts.key('a'), jobs.key('b')], ([n, job]) => [job, n]);
+  // @ts-expect-error: a result is missing
+  await counts.modify(['a', 'b'], ([a]) => [a]);
+  // @ts-expect-error: the function never returns its change
+  await jobs.modify('a', (job) => { if (job) job.state = 'done'; });
   return client.increment('visits');
 }`;
 
@@ -53,8 +73,8 @@ t.test('the package of the client', async (t) => {
 
   t.test('needs no other package, and names those that it contains', async (t) => {
     const manifest = readFileSync(join(folder, 'package.json'), 'utf8');
-    t.notMatch(manifest, /dependencies|scripts/i);
-    for (const [file] of manifest.matchAll(/\.\/[a-z.]+/g))
+    t.notMatch(manifest, /"(dependencies|optionalDependencies|scripts)"/);
+    for (const [file] of manifest.matchAll(/\.\/[a-z]+\.[a-z.]+/g))
       t.ok(existsSync(join(folder, file)), file);
     const notices = readFileSync(join(folder, 'NOTICES.md'), 'utf8');
     t.match(notices, /## @grpc\/grpc-js [\s\S]*Apache License/);

@@ -76,18 +76,49 @@ export async function buildClient(folder: string): Promise<void> {
   const write = (file: string, text: string): void => writeFileSync(join(folder, file), text);
   write(
     'client.js',
-    "import client from './client.cjs';\n\nexport const { connect, KeychainError } = client;\n",
+    "import client from './client.cjs';\n\nexport const { connect, DELETE, KeychainError } = client;\n",
   );
-  const output = { noBanner: true, exportReferencedTypes: false };
-  const [types = ''] = generateDtsBundle([{ filePath: entry.replace(/\.js$/, '.d.ts'), output }], {
-    preferredConfigPath: join(root, 'tsconfig.json'),
-  });
+  const types = typesOf(entry);
   for (const file of ['client.d.ts', 'client.d.cts'])
     write(file, `/// <reference lib="esnext.disposable" />\n${types}`);
+  await buildStubs(folder);
   write('NOTICES.md', `# Packages in this one\n\n${noticesOf(Object.keys(metafile.inputs))}`);
   write('package.json', `${JSON.stringify(manifest(), undefined, 2)}\n`);
   copyFileSync(join(root, 'LICENSE'), join(folder, 'LICENSE'));
   copyFileSync(join(root, 'packaging/client/README.md'), join(folder, 'README.md'));
+}
+
+/** The stubs use the application's grpc-js, so that they take its credentials and interceptors. */
+async function buildStubs(folder: string): Promise<void> {
+  const stubs = join(root, 'dist/src/client/grpc.js');
+  const types = typesOf(stubs);
+  for (const [format, file, typesFile] of [
+    ['esm', 'grpc.js', 'grpc.d.ts'],
+    ['cjs', 'grpc.cjs', 'grpc.d.cts'],
+  ] as const) {
+    const outfile = join(folder, file);
+    const external = ['@grpc/grpc-js'];
+    await build({
+      ...shared,
+      entryPoints: [stubs],
+      format,
+      outfile,
+      external,
+      plugins: [withoutNativeCrc],
+    });
+    writeFileSync(join(folder, typesFile), types);
+  }
+}
+
+function typesOf(module: string): string {
+  const filePath = module.replace(/\.js$/, '.d.ts');
+  const output = { noBanner: true, exportReferencedTypes: false };
+  const libraries = { inlinedLibraries: ['@bufbuild/protobuf'] };
+  const preferredConfigPath = join(root, 'tsconfig.json');
+  const [types = ''] = generateDtsBundle([{ filePath, output, libraries }], {
+    preferredConfigPath,
+  });
+  return types;
 }
 
 function manifest(): object {
@@ -109,8 +140,14 @@ function manifest(): object {
         import: { types: './client.d.ts', module: './bundle.js', default: './client.js' },
         require: { types: './client.d.cts', module: './bundle.js', default: './client.cjs' },
       },
+      './grpc': {
+        import: { types: './grpc.d.ts', default: './grpc.js' },
+        require: { types: './grpc.d.cts', default: './grpc.cjs' },
+      },
       './package.json': './package.json',
     },
+    peerDependencies: { '@grpc/grpc-js': '^1.12.0' },
+    peerDependenciesMeta: { '@grpc/grpc-js': { optional: true } },
     engines,
     sideEffects: false,
   };

@@ -32,6 +32,8 @@ export interface TestServer extends AsyncDisposable {
 }
 
 const main = fileURLToPath(new URL('../../cmd/main.js', import.meta.url));
+/** The server needs Node, also if Bun or Deno runs the tests. */
+const node = 'bun' in process.versions || 'deno' in process.versions ? 'node' : process.execPath;
 const startMs = 60_000;
 const pollMs = 25;
 const serversMax = 7;
@@ -97,13 +99,16 @@ class ChildCluster implements TestServer {
     let cancel: Cancel | undefined;
     const failure = await new Promise<string | undefined>((resolve) => {
       child.once('message', () => resolve(undefined)).once('exit', () => resolve('has exited'));
-      child.on('error', ({ message }) => resolve(`did not start (${message})`));
+      child.on('error', ({ message }) =>
+        resolve(`did not start (${message}); it needs Node 20.15 or newer on the PATH`),
+      );
       cancel = systemClock.after(startMs, () => resolve(`was not ready within ${startMs} ms`));
     });
     cancel?.();
     // A test that forgets `stop` still ends.
     child.unref();
-    child.channel?.unref();
+    // Bun lacks this method.
+    child.channel?.unref?.();
     if (failure === undefined) return this.#joined();
     throw new KeychainError(
       'NOT_SERVING',
@@ -164,8 +169,10 @@ class ChildCluster implements TestServer {
     );
     const output = openSync(log, 'a');
     try {
-      return spawn(process.execPath, [`--import=${guard}`, main, 'server', ...flags], {
+      return spawn(node, [`--import=${guard}`, main, 'server', ...flags], {
         env,
+        // Bun has a format of its own, which Node does not read.
+        serialization: 'json',
         stdio: ['ignore', output, output, 'ipc'],
       });
     } finally {

@@ -66,7 +66,7 @@ export const put = clientCommand('put', {
     }
     const bytes = await valueIn(value);
     const write = async (lease?: string): Promise<void> => {
-      const options = lease === undefined ? {} : { lease };
+      const options = { lease, ttlSeconds: ttl };
       if (trace) {
         await drawPut(client, flags, (traceparent) =>
           client.put(key, bytes, { ...options, traceparent }),
@@ -74,14 +74,13 @@ export const put = clientCommand('put', {
         return;
       }
       const response = prevKv
-        ? await replace(client, { put: key, value: bytes, lease }, onlyKey(key))
+        ? await replace(client, { put: key, value: bytes, ...options }, onlyKey(key))
         : { ...(await client.put(key, bytes, options)), previous: [] };
       if (writeOut === 'json') return print(etcdPutJson(response.revision, response.previous));
       printRevision(response, flags);
       printPrevious(response.previous, flags);
     };
-    if (flags.lease !== undefined) return withLease(client, flags.lease, write);
-    return write(ttl === undefined ? undefined : (await client.leases.grant(ttl)).id);
+    return flags.lease === undefined ? write() : withLease(client, flags.lease, write);
   },
 });
 

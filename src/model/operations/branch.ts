@@ -346,7 +346,7 @@ export function integerOf(text: string): bigint | undefined {
   return BigInt.asIntN(64, integer) === integer ? integer : undefined;
 }
 
-function incremented(value: Uint8Array | undefined, by: string): Uint8Array | KeychainError {
+export function incremented(value: Uint8Array | undefined, by: string): Uint8Array | KeychainError {
   const before = value === undefined ? 0n : integerOf(Buffer.from(value).toString('latin1'));
   if (before === undefined) {
     return new KeychainError(

@@ -59,6 +59,8 @@ export type PutStep = { readonly put: Key } & (
 ) & {
     /** The key belongs to this lease; by default to none. */
     readonly lease?: string | undefined;
+    /** The key expires after this time. */
+    readonly ttlSeconds?: number | undefined;
     /** The key stays with its lease. */
     readonly keepLease?: boolean | undefined;
   };
@@ -113,16 +115,21 @@ export function bytesOf(key: Key, field: string): Uint8Array {
   throw badRequest(field, `${field} is neither text nor bytes`);
 }
 
+/** Gives the lease for a put with a TTL. */
+type LeaseFor = (step: PutStep & { readonly ttlSeconds: number }) => string | undefined;
+
 /** The request for a transaction, without an id. Throws BAD_REQUEST. */
-export function txnRequestOf(transaction: Transaction): TxnRequest {
-  return { ...nestedOf(transaction, 1), request: undefined };
+export function txnRequestOf(transaction: Transaction, leaseFor?: LeaseFor): TxnRequest {
+  return { ...nestedOf(transaction, 1, leaseFor), request: undefined };
 }
 
-function nestedOf(transaction: Transaction, depth: number): TxnNested {
+function nestedOf(transaction: Transaction, depth: number, leaseFor?: LeaseFor): TxnNested {
   if (depth > txnDepthMax) throw nestedTooDeeply();
   checkFields(transaction, ['compare', 'success', 'failure'], 'a transaction');
   const { compare = [], success = [], failure = [] } = transaction;
-  const operationOf = (step: TxnStep): TxnOperation => ({ operation: stepOf(step, depth) });
+  const operationOf = (step: TxnStep): TxnOperation => ({
+    operation: stepOf(step, depth, leaseFor),
+  });
   return {
     compare: listOf(compare, 'compare').map(compareOf),
     success: listOf(success, 'success').map(operationOf),
@@ -187,7 +194,7 @@ export function wholeOf(value: number, field: string, max = Number.MAX_SAFE_INTE
 /** The fields of each kind of step. */
 const stepFields = {
   get: ['get'],
-  put: ['put', 'value', 'lease', 'keepValue', 'keepLease'],
+  put: ['put', 'value', 'lease', 'ttlSeconds', 'keepValue', 'keepLease'],
   delete: ['delete'],
   increment: ['increment', 'by'],
   append: ['append', 'value'],
@@ -197,7 +204,7 @@ const stepFields = {
 } as const;
 const stepKinds = Object.keys(stepFields) as (keyof typeof stepFields)[];
 
-function stepOf(given: TxnStep, depth: number): TxnOperation['operation'] {
+function stepOf(given: TxnStep, depth: number, leaseFor?: LeaseFor): TxnOperation['operation'] {
   const $case = onlyOneOf(given, stepKinds, 'a step');
   checkFields(given, stepFields[$case], `the step ${$case}`);
   const step = given as Merged<TxnStep>;
@@ -206,7 +213,7 @@ function stepOf(given: TxnStep, depth: number): TxnOperation['operation'] {
     case 'delete':
       return { $case, value: { key: bytesOf(step[$case], $case) } };
     case 'put':
-      return { $case, value: putOf(given as PutStep) };
+      return { $case, value: putOf(given as PutStep, leaseFor) };
     case 'increment':
       return { $case, value: { key: bytesOf(step.increment, $case), by: amountOf(step.by ?? 1) } };
     case 'append':
@@ -219,11 +226,11 @@ function stepOf(given: TxnStep, depth: number): TxnOperation['operation'] {
     case 'deleteRange':
       return { $case, value: { keys: deletedKeysOf(step.deleteRange) } };
     case 'txn':
-      return { $case, value: nestedOf(step.txn, depth + 1) };
+      return { $case, value: nestedOf(step.txn, depth + 1, leaseFor) };
   }
 }
 
-function amountOf(by: unknown): string {
+export function amountOf(by: unknown): string {
   if (typeof by === 'object') throw badRequest('by', 'by is no integer');
   // `String` rounds the last digits of a large number.
   return String(Number.isInteger(by) ? BigInt(by as number) : by);
@@ -238,14 +245,20 @@ function deletedKeysOf(keys: KeysInOrder): Keys {
   );
 }
 
-function putOf(step: PutStep): TxnPut {
-  const { put, lease, keepValue, keepLease } = step;
+function putOf(step: PutStep, leaseFor?: LeaseFor): TxnPut {
+  const { put, ttlSeconds, keepValue, keepLease } = step;
+  if (ttlSeconds !== undefined && leaseFor === undefined)
+    throw badRequest('ttlSeconds', 'ttlSeconds is not known here: grant a lease, and name it');
+  if (ttlSeconds !== undefined && keepLease)
+    throw badRequest('ttlSeconds', 'a put has keepLease or ttlSeconds, not both');
+  const lease =
+    ttlSeconds === undefined ? leaseIdOf(step.lease) : leaseFor?.({ ...step, ttlSeconds });
   const value = 'value' in step ? bytesOf(step.value, 'value') : noBytes;
   const keeps = {
     keepValue: switchOf(keepValue, 'keepValue') || undefined,
     keepLease: switchOf(keepLease, 'keepLease') || undefined,
   };
-  return { key: bytesOf(put, 'put'), value, lease: leaseIdOf(lease), ...keeps };
+  return { key: bytesOf(put, 'put'), value, lease, ...keeps };
 }
 
 function rangeOf(step: RangeStep): TxnRange {

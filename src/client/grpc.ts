@@ -1,0 +1,25 @@
+import type { ServiceError } from '@grpc/grpc-js';
+import type { Reason } from '../base/errors.js';
+import { fromServiceError } from '../net/grpc/errors.js';
+
+/* `keychaindb/grpc`: the stubs of ts-proto for grpc-js. They neither retry nor fail over (docs/http.md). */
+
+// A stub takes only the credentials of its own copy of grpc-js.
+export { credentials, Metadata } from '@grpc/grpc-js';
+export * from '../gen/keychaindb/v1/archive.js';
+export * from '../gen/keychaindb/v1/auth.js';
+export * from '../gen/keychaindb/v1/coordinator.js';
+export * from '../gen/keychaindb/v1/kv.js';
+export { EntryId, RequestId } from '../gen/keychaindb/v1/log.js';
+export * from '../gen/keychaindb/v1/telemetry.js';
+
+export interface ErrorInfo {
+  readonly reason: Reason;
+  readonly metadata: Readonly<Record<string, string>>;
+}
+
+/** The details of a failed call. Undefined: the error is from the transport, so a write may have been applied. */
+export function errorInfoOf(error: ServiceError): ErrorInfo | undefined {
+  const known = fromServiceError(error);
+  return known && { reason: known.reason, metadata: known.metadata };
+}
