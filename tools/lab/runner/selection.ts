@@ -63,7 +63,7 @@ async function plansOf(selection: Selection, flags: Flags): Promise<readonly Pla
   return plans.map((plan) => ({ ...plan, settings: { ...plan.settings, jobs } }));
 }
 
-/** Exits with 1 if a run of KeychainDB fails, or one of etcd could not be carried out in a selection without KeychainDB. */
+/** Exits with 1 if a run of KeychainDB fails. If only etcd runs, each run must at least have been carried out. */
 export async function runSelection(flags: Flags, selection: Selection): Promise<never> {
   const plans = await plansOf(selection, flags).catch(({ message }: Error) => refuse(message));
   for (const signal of ['SIGINT', 'SIGTERM'])

@@ -42,6 +42,10 @@ async function fill(run: Run): Promise<void> {
   while ((await put(run)) === 'written');
 }
 
+function alarm(run: Run): Promise<unknown> {
+  return run.eventually('the alarm', () => run.lab.status(at, ({ noSpace }) => noSpace !== ''));
+}
+
 function resume(run: Run): Promise<void> {
   return run.eventually('writes resume', () => run.witness.put(at, write));
 }
@@ -66,7 +70,7 @@ async function empty(run: Run): Promise<void> {
 async function fillAndEmpty(run: Run): Promise<void> {
   const { lab } = run;
   await Promise.all(Array.from({ length: run.settings.writers ?? 8 }, () => fill(run)));
-  await lab.status(at, ({ noSpace }) => noSpace !== '');
+  await alarm(run);
   await verifyAt(run, at);
   const mebibytes = (largeKeysOf(run).length * write.bytes) >> 20;
   await empty(run);
@@ -75,7 +79,7 @@ async function fillAndEmpty(run: Run): Promise<void> {
   const isFreed = ({ dataDir }: LabProcess): boolean =>
     storeBytes(join(dataDir, 'node')) < 20 << 20;
   await run.eventually('the space is back', async () => lab.processes.every(isFreed));
-  await lab.status(at, ({ healthy }) => healthy);
+  await run.eventually('all is healthy', () => lab.status(at, ({ healthy }) => healthy));
   const afterMs = Math.round(performance.now() - emptiedAt);
   run.say(`refused after ${mebibytes} MiB; healthy ${afterMs} ms after the compaction`);
 }
@@ -115,7 +119,7 @@ async function fillAsOther(run: Run, isDown: boolean): Promise<void> {
     }, /ENOSPC/);
   }
   if (isDown) await lab.launch();
-  await lab.status(at, ({ noSpace }) => noSpace !== '');
+  await alarm(run);
   run.report.expect((await put(run)) === 'refused', 'a full disk has taken a write');
   await verifyAt(run, at);
   await empty(run);

@@ -27,7 +27,7 @@ export async function greedyLoad(run: Run): Promise<RunningLoad> {
   const drawn = drawMix(random);
   const kinds = (settings.kinds ?? drawn.kinds) as readonly GreedyKind[];
   const [greedyAt, modestAt] = [random.pick(lab.processes), random.pick(lab.processes)];
-  await fill(lab.named('s1').grpc, await run.clientHost(hosts.filling));
+  await fill(run);
   const { root, app } = kinds.includes('logins') ? await tokensOf(run) : { root: '', app: '' };
   const workerData = { address: modestAt.grpc, token: app };
   const neighbour = new Worker(new URL('neighbour.js', import.meta.url), { workerData });
@@ -55,16 +55,18 @@ export async function greedyLoad(run: Run): Promise<RunningLoad> {
   };
 }
 
-async function fill(address: string, ownHost: string): Promise<void> {
-  const filler = new Crowd(address, ownHost);
+async function fill(run: Run): Promise<void> {
+  const filler = new Crowd(run.lab.named('s1').grpc, await run.clientHost(hosts.filling));
   const session = filler.connect();
   for (let first = 0; first < smallKeys; first += 125) {
     const success = Array.from({ length: 125 }, (_, at) => ({
       request_put: { key: Buffer.from(`small/${first + at}`), value: randomBytes(100) },
     }));
     const before = filler.answered;
-    await filler.call(session, 'Txn', { success });
-    if (filler.answered === before) throw new Error(`the store refuses the keys from ${first} on`);
+    await run.eventually(`the store takes the keys from ${first} on`, async () => {
+      await filler.call(session, 'Txn', { success });
+      return filler.answered > before;
+    });
   }
   filler.close();
 }
