@@ -32,6 +32,16 @@ t.test('cores know no clock, no chance, no I/O and no RxJS', async (t) => {
   }
 });
 
+t.test('no core mentions V8 or its garbage collector', async (t) => {
+  const cores = sources.filter(({ file }) => pureFolders.test(file) && !shells.test(file));
+  const tuned = cores.filter(({ text }) => /\bV8\b|garbage collect|pretenur/i.test(text));
+  t.ok(cores.length > 0);
+  t.same(
+    tuned.map(({ file }) => file),
+    [],
+  );
+});
+
 t.test('no imports go round in a circle, neither of files nor of folders', async (t) => {
   t.same(circlesBelow(root), []);
   const files = new Map([

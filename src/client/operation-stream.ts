@@ -1,7 +1,7 @@
 import type { Clock } from '../base/clock.js';
 import type { KeychainError, Reason } from '../base/errors.js';
 import { streamOperationsMax } from '../base/limits.js';
-import { copyEvery, youngMap } from '../base/young-copy.js';
+import { RenewingMap } from '../base/renewing-map.js';
 import type { OperationResult, SessionRequest, SessionResponse } from '../gen/keychaindb/v1/kv.js';
 import type { Asked } from '../model/operations/operation.js';
 import { answerWithinMs } from '../rpc/call.js';
@@ -85,7 +85,7 @@ export class OperationStream {
   readonly #channel: Channel<SessionRequest>;
   readonly #sender: BatchSender<SessionCall, SessionRequest>;
   /** By id. Abandoned calls stay until they are answered, because the proxy counts them until then. */
-  #inFlight = new Map<number, SessionCall>();
+  readonly #inFlight = new RenewingMap<number, SessionCall>();
   /** Calls in flight that were not abandoned. */
   #awaited = 0;
   #nextId = 1;
@@ -129,7 +129,6 @@ export class OperationStream {
     call.sentAt = this.#options.clock.monotonic();
     this.#nextId += 1;
     this.#inFlight.set(call.id, call);
-    if (call.id % copyEvery === 0) this.#inFlight = youngMap(this.#inFlight);
     this.#awaited += 1;
     this.#sender.add(call, call.bytes);
   }

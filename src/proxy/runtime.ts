@@ -12,8 +12,8 @@ import { type Cancel, type Clock, waitAtMost } from '../base/clock.js';
 import { KeychainError, reasonStatus } from '../base/errors.js';
 import type { ProcessUsage } from '../base/process-usage.js';
 import type { Random } from '../base/random.js';
+import { RenewingMap } from '../base/renewing-map.js';
 import type { Timing } from '../base/timing.js';
-import { copyEvery, youngMap } from '../base/young-copy.js';
 import type { View } from '../gen/keychaindb/v1/coordinator.js';
 import type {
   LogPosition,
@@ -133,15 +133,13 @@ class RunningProxy implements ProxyHandle {
   /** Opens operation streams that close when they are dead. */
   readonly #dialer: ProxyOptions['nodes'];
   /** By token; bounded by the core's `operationsMax`. */
-  #callers = new Map<number, Caller>();
+  readonly #callers = new RenewingMap<number, Caller>();
   readonly #recent = new RecentAnswers();
   readonly logins: Logins;
   readonly queue: FairQueue;
   readonly #loop: Loop<ProxyInput, ProxyEvent, ProxyEffect>;
   #nextToken = 1;
   #cancelTick: Cancel | undefined;
-  /** The next token at the last tick. */
-  #tickedToken = 0;
   #closing: Promise<void> | undefined;
   #drained: () => void = () => undefined;
 
@@ -323,8 +321,7 @@ class RunningProxy implements ProxyHandle {
     } else this.#finish(caller, result);
     if (this.#callers.size > 0) return;
     this.#drained();
-    // A lone request causes no wake-up after its answer. Ticks also copy the busy maps, so many requests leave the timer alone.
-    if (this.#nextToken - this.#tickedToken >= copyEvery) return;
+    // A lone request causes no wake-up after its answer.
     this.#cancelTick?.();
     this.#cancelTick = undefined;
   }
@@ -408,8 +405,6 @@ class RunningProxy implements ProxyHandle {
     if (this.#cancelTick !== undefined || this.#callers.size === 0) return;
     this.#cancelTick = this.#clock.after(tickMs, () => {
       this.#cancelTick = undefined;
-      this.#tickedToken = this.#nextToken;
-      this.#callers = youngMap(this.#callers);
       this.#loop.give({ type: 'Ticked', now: this.#clock.monotonic() });
       this.#tickSoon();
     });

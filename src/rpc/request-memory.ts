@@ -1,7 +1,7 @@
 import { type Cancel, type Clock, every } from '../base/clock.js';
 import { KeychainError, overloaded } from '../base/errors.js';
 import { memoryBounds } from '../base/memory-bounds.js';
-import { copyEvery, youngSet } from '../base/young-copy.js';
+import { RenewingSet } from '../base/renewing-map.js';
 
 /*
  * Memory of a process for requests on their way in.
@@ -67,7 +67,7 @@ export class RequestMemory {
   readonly limit: number;
   readonly #clock: Clock;
   /** Oldest first. */
-  #arrivals = new Set<Arrival>();
+  readonly #arrivals = new RenewingSet<Arrival>();
   readonly #reservations = new Map<Arrival, Reservation>();
   readonly #accounts = new WeakMap<object, Account>();
   /** Connections with waiting requests, in the order of their turns. */
@@ -78,7 +78,6 @@ export class RequestMemory {
   #receivedBytes = 0;
   #isAdmitting = false;
   #ticks = 0;
-  #begun = 0;
   #stopTicks: Cancel | undefined;
 
   constructor(clock: Clock, limit = memoryBounds.requests.all) {
@@ -94,8 +93,6 @@ export class RequestMemory {
   begin(arrival: Arrival): void {
     arrival.heardAtTick = this.#ticks;
     this.#arrivals.add(arrival);
-    this.#begun += 1;
-    if (this.#begun % copyEvery === 0) this.#arrivals = youngSet(this.#arrivals);
     this.#stopTicks ??= every(this.#clock, 1_000, () => this.tick());
   }
 

@@ -62,7 +62,7 @@ export class RecentLoad {
       hash = Math.imul(hash ^ byte, 0x01000193);
       if ((byte !== slash && byte !== colon) || at === 0) continue;
       found += 1;
-      // V8 keeps 31 bits without an allocation.
+      // An integer of 31 bits needs no allocation.
       const id = hash >> 1;
       const row = prefixes.find(id) ?? prefixes.insert(id, toMapKey(key.subarray(0, at + 1)));
       addWeights(row, weights);

@@ -1,4 +1,5 @@
 import t from 'tap';
+import { RenewingMap } from '../../src/base/renewing-map.js';
 import { emptyLeases } from '../../src/chain/ledger/leases.js';
 import type { Leases, Session } from '../../src/chain/ledger/ledger.js';
 import { objectDigest, StateHash } from '../../src/chain/store/state-hash.js';
@@ -15,8 +16,8 @@ const session = (
   existed = false,
   fingerprint = 0,
 ): Session => ({
-  outcomes: new Map([[5, { revision, generation: 1, existed, index: 0, fingerprint }]]),
-  staged: new Map(),
+  outcomes: new RenewingMap([[5, { revision, generation: 1, existed, index: 0, fingerprint }]]),
+  staged: new RenewingMap(),
   answeredBelow,
   lastIndex: revision,
   lastAt: 1,
@@ -104,7 +105,7 @@ t.test('anything that differs shows', async (t) => {
   t.equal(new Set(states).size, states.length);
   t.equal(
     hashOf([], new Map([[client, session(6, 3)]])),
-    hashOf([], new Map([[client, { ...session(6, 3), outcomes: new Map() }]])),
+    hashOf([], new Map([[client, { ...session(6, 3), outcomes: new RenewingMap() }]])),
     'an outcome below the window may be left over',
   );
 });

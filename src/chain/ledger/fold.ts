@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.js';
 import { toMapKey } from '../../base/bytes.js';
-import { copyEvery, youngMap } from '../../base/young-copy.js';
+import { RenewingMap } from '../../base/renewing-map.js';
 import {
   ChainRecord,
   type EntryId,
@@ -68,7 +68,7 @@ export function emptyLedger(): Ledger {
     staged: [],
     stagedBytes: 0,
     stagedEntries: 0,
-    dirty: new Map(),
+    dirty: new RenewingMap(),
     deletions: [],
     sessions: new Map(),
     outcomeCount: 0,
@@ -213,8 +213,8 @@ export function sessionOf(ledger: Ledger, client: string): Session {
   let session = ledger.sessions.get(client);
   if (session === undefined) {
     session = {
-      outcomes: new Map(),
-      staged: new Map(),
+      outcomes: new RenewingMap(),
+      staged: new RenewingMap(),
       answeredBelow: 1,
       lastIndex: 0,
       lastAt: 0,
@@ -344,7 +344,6 @@ function commitBlock(ledger: Ledger, block: StagedBlock, changes: StoreChanges):
   ledger.stagedEntries -= block.entries.length;
   ledger.watermark = block.end;
   ledger.committedRevision = block.revisions.after;
-  if (block.end.index % copyEvery < block.entries.length) copyMaps(ledger, touched);
 }
 
 function commitDeletions(ledger: Ledger, { index }: Envelope, changes: StoreChanges): void {
@@ -364,16 +363,6 @@ function commitTokens({ tokens }: Ledger, record: TokensProlonged, changes: Stor
     tokens.delete(id);
     tokens.set(id, expiresAt);
     changes.token?.(id, expiresAt);
-  }
-}
-
-/** Changes nothing but the work of the garbage collector. */
-function copyMaps(ledger: Ledger, clients: ReadonlySet<string>): void {
-  ledger.dirty = youngMap(ledger.dirty);
-  for (const client of clients) {
-    const session = sessionOf(ledger, client);
-    session.staged = youngMap(session.staged);
-    session.outcomes = youngMap(session.outcomes);
   }
 }
 

@@ -1,5 +1,6 @@
 import { assert } from '../../base/assert.js';
 import { fromMapKey } from '../../base/bytes.js';
+import type { RenewingMap } from '../../base/renewing-map.js';
 import type { DeleteRecord, Version } from '../../gen/keychaindb/v1/log.js';
 import { isIn, type NameRange } from '../../model/operations/key-range.js';
 import type { FoundLeases } from '../../model/operations/key-state.js';
@@ -203,22 +204,23 @@ function addBytes({ bytes }: Leases, id: string, more: number): void {
 }
 
 /** Adds to the staged items of a key or a lease. */
-export function push<Item>(lists: Map<string, Item[]>, id: string, item: Item): void {
+export function push<Item>(lists: Lists<Item>, id: string, item: Item): void {
   const list = lists.get(id);
   if (list === undefined) lists.set(id, [item]);
   else list.push(item);
 }
 
 /** A commit takes the oldest staged item, and a cut the newest. */
-export function take<Item>(lists: Map<string, Item[]>, id: string, end: End): Item | undefined {
+export function take<Item>(lists: Lists<Item>, id: string, end: End): Item | undefined {
   const list = lists.get(id);
   if (list?.length === 1) lists.delete(id);
   return end === 'oldest' ? list?.shift() : list?.pop();
 }
 
+type Lists<Item> = Map<string, Item[]> | RenewingMap<string, Item[]>;
 type End = 'oldest' | 'newest';
 
-function takeItem<Item>(lists: Map<string, Item[]>, id: string, item: Item, end: End): void {
+function takeItem<Item>(lists: Lists<Item>, id: string, item: Item, end: End): void {
   const taken = take(lists, id, end);
   assert(taken === item, 'changes of a lease are committed, and cut, in order', { lease: id });
 }

@@ -1,3 +1,4 @@
+import type { RenewingMap } from '../../base/renewing-map.js';
 import type {
   EntryId,
   Envelope,
@@ -63,9 +64,9 @@ export interface StagedDeletion extends StagedVersion, NameRange {}
 
 /** A client's window of outcomes (R12). Changed by BlockAppended, SuffixCut and Committed alone. */
 export interface Session {
-  outcomes: Map<number, Outcome>;
+  readonly outcomes: RenewingMap<number, Outcome>;
   /** Requests that are in the log and not committed: seq → their entry. */
-  staged: Map<number, EntryId>;
+  readonly staged: RenewingMap<number, EntryId>;
   answeredBelow: number;
   /** The entry of the client's newest outcome, which tells whether the client is silent. 0: no outcome is known. */
   lastIndex: number;
@@ -119,7 +120,7 @@ export interface Ledger {
   stagedBytes: number;
   stagedEntries: number;
   /** Writes of single keys above the watermark, by key, oldest first. `stagedVersionsOf` adds the deletions of ranges. */
-  dirty: Map<string, StagedVersion[]>;
+  readonly dirty: RenewingMap<string, StagedVersion[]>;
   /** Deletions of ranges above the watermark, oldest first. */
   deletions: readonly StagedDeletion[];
   readonly sessions: Map<string, Session>;

@@ -1,4 +1,3 @@
-import { youngMap } from '../../base/young-copy.js';
 import type { PeerMessage } from '../../gen/keychaindb/v1/chain.js';
 import { origin } from '../../log/event-log.js';
 import type { Decision } from '../../log/loop/loop.js';
@@ -108,7 +107,6 @@ function onTick(turn: Turn, now: number, wall: number): void {
   compactHistory(turn, now, wall);
   dropLog(turn);
   compare.compareOnTick(turn, now);
-  state.waiting.writes = youngMap(state.waiting.writes);
 }
 
 /** Have the wall clock and the monotonic clock moved differently between two readings, e.g. during a suspension? */

@@ -1,3 +1,4 @@
+import { RenewingMap } from '../../base/renewing-map.js';
 import { promiseMs } from '../../base/timing.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { TransferProgress } from '../../gen/keychaindb/v1/log.js';
@@ -116,7 +117,7 @@ function storesIn(view: View | undefined): Map<string, Uint8Array> {
 
 function noRequests(): NodeState['waiting'] {
   return {
-    writes: new Map(),
+    writes: new RenewingMap(),
     resultBytes: 0,
     reads: [],
     leases: [],

@@ -1,3 +1,4 @@
+import type { RenewingMap } from '../../base/renewing-map.js';
 import type { Timing } from '../../base/timing.js';
 import type { Member, NoSpaceCause, View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { EntryId, TransferProgress } from '../../gen/keychaindb/v1/log.js';
@@ -327,7 +328,7 @@ export interface NodeState {
   /** Requests that wait. Not replayable, and used only to decide which requests to answer. */
   readonly waiting: {
     /** By log index: the requests to answer when that entry is committed. */
-    writes: Map<number, WaitingWrite>;
+    readonly writes: RenewingMap<number, WaitingWrite>;
     /** Bytes of the results that these requests keep. */
     resultBytes: number;
     reads: WaitingRead[];

@@ -177,7 +177,7 @@ function outcomesInTheWay(
 ): number {
   const total = ledger.outcomeCount + ledger.stagedEntries + drafted;
   if (total < outcomesTotalMax) return 0;
-  const oldest = session?.outcomes.keys().next().value;
+  const [oldest] = session?.outcomes.keys() ?? [];
   // This request confirms old answers, and so makes room for its own outcome.
   if (oldest !== undefined && oldest < request.answeredBelow) return 0;
   const own = (session?.outcomes.size ?? 0) + (session?.staged.size ?? 0);

@@ -1,7 +1,7 @@
 import type { Clock } from '../../base/clock.js';
 import { isDamage, KeychainError } from '../../base/errors.js';
 import { RareNotice } from '../../base/rare-notice.js';
-import { youngMap } from '../../base/young-copy.js';
+import { RenewingMap } from '../../base/renewing-map.js';
 import type {
   LogPosition,
   Operation,
@@ -55,7 +55,7 @@ export class PendingRequests {
   readonly #parts: RequestParts;
   readonly #answered: Answered;
   readonly #notice: RareNotice;
-  #waiting = new Map<Token, Pending>();
+  readonly #waiting = new RenewingMap<Token, Pending>();
   #next = 1;
 
   /** @param answered called once for every request, when its answer goes out */
@@ -118,7 +118,6 @@ export class PendingRequests {
 
   /** Answers overdue requests; the core forgets them by the same deadlines. */
   expire(now: number): void {
-    this.#waiting = youngMap(this.#waiting);
     for (const pending of this.#waiting.values()) {
       if (pending.deadline > now) continue;
       const error = new KeychainError('DEADLINE', 'the deadline passed; nothing was applied');

@@ -1,6 +1,7 @@
 import { assert } from '../../base/assert.js';
 import { fromMapKey, toMapKey } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
+import { RenewingMap } from '../../base/renewing-map.js';
 import type {
   EntryId,
   Envelope,
@@ -91,8 +92,12 @@ export class Replay {
     assert(this.ledger.staged.length === 0, 'what is staged is not copied');
     const copy = new Replay(options);
     // Users never change in place, and `noUsers` is known by its identity.
-    const { users, committedUsers, ...rest } = this.ledger;
-    copy.ledger = { ...structuredClone(rest), users, committedUsers };
+    const { users, committedUsers, dirty, sessions, ...rest } = this.ledger;
+    copy.ledger = { ...copy.ledger, ...structuredClone(rest), users, committedUsers };
+    for (const [client, session] of sessions) {
+      const outcomes = new RenewingMap(session.outcomes);
+      copy.ledger.sessions.set(client, { ...session, outcomes, staged: new RenewingMap() });
+    }
     for (const [name, object] of this.objects) {
       if (options.covers?.(name) !== false) copy.#set(name, object);
     }

@@ -21,7 +21,9 @@ export interface StoredKeys extends KeyState {
 }
 
 /** The new state of single keys; undefined: the key was deleted. */
-export type Written = Pick<ReadonlyMap<string, KeyValue | undefined>, 'has' | 'get' | 'keys'>;
+export interface Written extends Pick<ReadonlyMap<string, KeyValue | undefined>, 'has' | 'get'> {
+  keys(): Iterable<string>;
+}
 
 /** A state after further writes: staged entries, the block in the making, or the earlier operations of a transaction. */
 export class ChangedState implements KeyState {

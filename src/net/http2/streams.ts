@@ -1,4 +1,4 @@
-import { copyEvery, youngMap } from '../../base/young-copy.js';
+import { RenewingMap } from '../../base/renewing-map.js';
 import type { CallSlots } from './call-slots.js';
 import type { FloodGuard } from './flood-guard.js';
 import {
@@ -43,8 +43,7 @@ export class Streams implements StreamConnection {
   readonly receiver: Receiver;
   readonly slots: CallSlots;
   readonly #port: StreamsPort;
-  #open = new Map<number, Http2Stream>();
-  #opened = 0;
+  readonly #open = new RenewingMap<number, Http2Stream>();
   readonly #closed = new ClosedStreams();
   /** Bytes that each new stream may send at first. */
   #sends = windowDefault;
@@ -191,9 +190,6 @@ export class Streams implements StreamConnection {
       return;
     }
     this.#open.set(streamId, stream);
-    // A client may choose any ids, so the streams are counted.
-    this.#opened += 1;
-    if (this.#opened % copyEvery === 0) this.#open = youngMap(this.#open);
     const owner = this.#port.opened(stream, head);
     stream.owner = owner;
     if (stream.isClosed) owner.closed();

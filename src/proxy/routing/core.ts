@@ -1,7 +1,6 @@
 import { assert, unreachable } from '../../base/assert.js';
 import { KeychainError, overloaded, type Reason } from '../../base/errors.js';
 import { checkedSize } from '../../base/message-check.js';
-import { youngMap, youngSet } from '../../base/young-copy.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import { Operation, type OperationResult } from '../../gen/keychaindb/v1/kv.js';
 import { applyRule, type OfKind, type Rules } from '../../log/loop/subscribers.js';
@@ -452,9 +451,6 @@ function stillRight(state: ProxyState, pending: Pending, node: ProxyNode): boole
 
 function tick(turn: Step, now: number): void {
   const { state } = turn;
-  state.pendings = youngSet(state.pendings);
-  state.attempts = youngMap(state.attempts);
-  state.staged = youngMap(state.staged);
   let suspects = false;
   for (const pending of state.pendings) {
     if (now >= pending.deadline) {

@@ -1,3 +1,4 @@
+import { RenewingMap, RenewingSet } from '../../base/renewing-map.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { LogPosition, Operation, OperationResult } from '../../gen/keychaindb/v1/kv.js';
 import type { RequestId } from '../../gen/keychaindb/v1/log.js';
@@ -65,7 +66,7 @@ export interface ProxyState {
   /** The watermark of that node while it serves. Always undefined in a worker. */
   nearWatermark: LogPosition | undefined;
   /** Results that the head has sent before the commit. Their attempts stay open until the near node has committed (R15). */
-  staged: Map<Attempt, OperationResult>;
+  readonly staged: RenewingMap<Attempt, OperationResult>;
   /** For writes that come without a request id. */
   readonly writeIds: WriteIds;
   /** The newest view that any process has sent. */
@@ -78,9 +79,9 @@ export interface ProxyState {
   serving: readonly ProxyNode[];
   /** These, and the replicas that this proxy reads from. */
   readers: readonly ProxyNode[];
-  pendings: Set<Pending>;
+  readonly pendings: RenewingSet<Pending>;
   pendingBytes: number;
-  attempts: Map<number, Attempt>;
+  readonly attempts: RenewingMap<number, Attempt>;
   /** Attempts with a caller that was already answered, by id: the node works on them until it answers or its link is lost. */
   readonly late: Map<number, ProxyNode>;
   nextAttempt: number;
@@ -155,16 +156,16 @@ export function initialState(seed: Uint8Array, near = { id: '', address: '' }): 
     near,
     isNearReady: false,
     nearWatermark: undefined,
-    staged: new Map(),
+    staged: new RenewingMap(),
     writeIds: new WriteIds(seed),
     view: undefined,
     stranger: '',
     nodes: new Map(),
     serving: [],
     readers: [],
-    pendings: new Set(),
+    pendings: new RenewingSet(),
     pendingBytes: 0,
-    attempts: new Map(),
+    attempts: new RenewingMap(),
     late: new Map(),
     nextAttempt: 1,
     savedRetries: retriesSavedMax,

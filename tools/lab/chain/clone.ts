@@ -1,3 +1,4 @@
+import { RenewingMap } from '../../../src/base/renewing-map.js';
 import type { Lease, Leases, Ledger, Session } from '../../../src/chain/ledger/ledger.js';
 import type { LeaseTime, NodeState } from '../../../src/chain/protocol/state.js';
 
@@ -11,7 +12,7 @@ export function cloneLedger(ledger: Ledger): Ledger {
     ...ledger,
     staged: [...ledger.staged],
     epochRanges: [...ledger.epochRanges],
-    dirty: new Map([...ledger.dirty].map(([key, versions]) => [key, [...versions]])),
+    dirty: new RenewingMap([...ledger.dirty].map(([key, versions]) => [key, [...versions]])),
     sessions: new Map([...ledger.sessions].map(([id, session]) => [id, cloneSession(session)])),
     expired: new Map(ledger.expired),
     expiring: new Set(ledger.expiring),
@@ -23,8 +24,8 @@ export function cloneLedger(ledger: Ledger): Ledger {
 function cloneSession(session: Session): Session {
   return {
     ...session,
-    outcomes: new Map(session.outcomes),
-    staged: new Map(session.staged),
+    outcomes: new RenewingMap(session.outcomes),
+    staged: new RenewingMap(session.staged),
   };
 }
 
@@ -62,7 +63,7 @@ export function cloneNode(state: NodeState): NodeState {
     sparing: { ...state.sparing },
     replica: { ...state.replica },
     waiting: {
-      writes: new Map(
+      writes: new RenewingMap(
         [...waiting.writes].map(([index, write]) => [
           index,
           { ...write, tokens: [...write.tokens] },
