@@ -8,21 +8,18 @@ import { join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build, type OnLoadResult, type Plugin } from 'esbuild';
 import { noticesOf } from './notices.js';
-import { withPlainNames } from './plain-names.js';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
 const place = join(root, 'dist/program');
 const made = join(root, 'dist/program.new');
 
-/** Modules that look for files beside themselves find them where they stood. Ours also lose their private names. */
+/** Modules that look for files beside themselves find them where they stood. */
 const ownPlaces: Plugin = {
   name: 'own places',
   setup: ({ onLoad }) => {
-    onLoad({ filter: /\/dist\/(src|tools)\/.*\.js$/ }, async ({ path }) => {
+    onLoad({ filter: /\/dist\/(src|tools)\/.*\.js$/ }, ({ path }) => {
       const from = JSON.stringify(relative(place, path));
-      const code = withPlainNames(await readFile(path, 'utf8'));
-      const url = `new URL(${from}, import.meta.url).href`;
-      return { contents: code.replaceAll('import.meta.url', url), loader: 'js' };
+      return replaced(path, 'import.meta.url', `new URL(${from}, import.meta.url).href`);
     });
     onLoad(
       { filter: /\/node_modules\/(grpc-health-check|@grpc\/grpc-js)\/.*\.js$/ },
