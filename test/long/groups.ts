@@ -113,9 +113,11 @@ export const groups: Readonly<Record<string, Group>> = {
       'src/proxy/login',
       'src/cmd/flags',
       'tools/lab/etcd-api',
+      'tools/bench',
     ],
     files: [
       'beside-etcd-api',
+      'comparison',
       'etcdctl',
       'etcdctl-cluster',
       'flags-beside-etcd',

@@ -1,11 +1,34 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Lab, type ServersOptions } from '../lab/processes/cluster.js';
-import { atCleanup, etcdProgram } from './programs.js';
+import { atCleanup, etcdProgram, etcdVersion } from './programs.js';
+import type { Pair } from './report.js';
+import type { Settings } from './settings.js';
 
 export interface ClusterOptions extends ServersOptions {
   /** Another built checkout, whose servers run in place of ours. */
   readonly checkout?: string;
+}
+
+/** The side that this build is compared with. */
+export interface Baseline {
+  /** For the header of a column. */
+  readonly name: string;
+  /** With its version or place. */
+  readonly title: string;
+  readonly options: ClusterOptions;
+}
+
+/** etcd, or the checkout of `--beside`. */
+export function baselineOf({ beside: checkout }: Pick<Settings, 'beside'>): Baseline {
+  if (checkout !== undefined)
+    return { name: 'other build', title: checkout, options: { checkout } };
+  return { name: 'etcd', title: `etcd ${etcdVersion()}`, options: { product: 'etcd' } };
+}
+
+/** A cluster of this build, and one of the other side. */
+export function startPair(other: ClusterOptions, both: ClusterOptions = {}): Promise<Pair<Lab>> {
+  return Promise.all([startCluster(both), startCluster({ ...both, ...other })]);
 }
 
 /** A cluster that the next cleanup stops. Its etcd has the version of the benchmarks. */

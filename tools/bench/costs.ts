@@ -1,4 +1,4 @@
-/* The second table: what three servers cost beside etcd, and what TLS, tracing and workers cost beside servers without them. */
+/* What three servers cost beside etcd, and what TLS, tracing and workers cost beside servers without them. */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';

@@ -7,6 +7,8 @@ import { cpuMsOf, threadsCpuOf } from '../lab/processes/usage.js';
 import { flagsOf, loadProgram, tied } from './programs.js';
 import type { Settings } from './settings.js';
 
+export const defaultBytes = 2_000;
+
 export interface GoLoad {
   /** `work:requests in flight`, such as `put:128`. */
   readonly load: string;
@@ -31,7 +33,7 @@ export interface GoResult {
 
 export async function goClient(
   cluster: Lab,
-  { load, keys, bytes = 2_000, seconds }: GoLoad,
+  { load, keys, bytes = defaultBytes, seconds }: GoLoad,
   moreFlags: Readonly<Record<string, number | string>> = {},
 ): Promise<GoResult> {
   const [work = '', inFlight = '1'] = load.split(':');

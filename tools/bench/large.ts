@@ -6,17 +6,16 @@ import { join } from 'node:path';
 import { storeBytes } from '../../src/log/engine/disk-space.js';
 import { until } from '../lab/base/until.js';
 import { type Lab, type LabProcess, main } from '../lab/processes/cluster.js';
-import type { Product } from '../lab/processes/command-lines.js';
 import { call } from '../lab/processes/members.js';
-import { procField } from '../lab/processes/usage.js';
+import { procField, residentMb } from '../lab/processes/usage.js';
 import { withMemoryCap } from './cgroups.js';
-import { startCluster } from './cluster.js';
+import { baselineOf, type ClusterOptions, startCluster } from './cluster.js';
 import { goClient } from './go-client.js';
-import { cleanUp, etcdVersion, flagsOf, run } from './programs.js';
+import { cleanUp, flagsOf, run } from './programs.js';
 import { alternate, attempt, compare, printRow, printTable, say, shown } from './report.js';
 import { chosen, type Settings } from './settings.js';
 
-const rows = { 'beside-etcd': besideEtcd, life, scrub, comparison } as const;
+const rows = { 'beside-etcd': besideBaseline, life, scrub, comparison } as const;
 export const largeRows = Object.keys(rows) as (keyof typeof rows)[];
 
 interface Size {
@@ -25,7 +24,7 @@ interface Size {
 }
 
 const stepMsMax = 3_600_000;
-const loadSeconds = 6;
+export const largeValueBytes = 10_000;
 const probed = { key: btoa('probe') };
 /** At the default share, one pass over a large store takes hours. */
 const fastestChecks = ['--compare-share=1', '--compare-interval=1s'];
@@ -33,56 +32,56 @@ const fastestChecks = ['--compare-share=1', '--compare-interval=1s'];
 export async function large(settings: Settings): Promise<void> {
   for (const row of chosen(largeRows, settings.rows)) {
     for (const keys of settings.keys ?? [1_000_000]) {
-      await attempt(row, () => rows[row]({ keys, bytes: settings.bytes ?? 10_000 }, settings));
+      await attempt(row, () =>
+        rows[row]({ keys, bytes: settings.bytes ?? largeValueBytes }, settings),
+      );
       await cleanUp();
     }
   }
 }
 
-const goals = {
-  'fill /s': '≥ 1.3',
-  'get /s': '≥ 2',
-  'page /s': '',
-  'put /s': '≥ 1.3',
-  'MB written': '≤ 1.2',
-  'start, s': '',
-  'join, s': '≤ 1',
-} as const;
-type Figures = Readonly<Record<keyof typeof goals, number>>;
+interface Figures {
+  readonly 'fill, puts a second': number;
+  readonly 'gets a second': number;
+  readonly 'pages of 500 keys a second': number;
+  readonly 'puts a second after the fill': number;
+  readonly 'written to the disk, GB': number;
+  readonly 'peak memory, MiB': number;
+  readonly 'start after a kill, s': number;
+  readonly 'join of an empty server, s': number;
+}
 
-async function besideEtcd(size: Size, settings: Settings): Promise<void> {
-  const products = ['keychaindb', 'etcd'] as const;
-  const rounds = await alternate<Product, Figures>(products, settings.rounds, (product) =>
-    figuresOf(product, size).finally(cleanUp),
+/** Each round fills a new server of each side. */
+export async function besideBaseline(size: Size, settings: Settings): Promise<void> {
+  const { name, options } = baselineOf(settings);
+  const rounds = await alternate<ClusterOptions, Figures>([{}, options], settings.rounds, (side) =>
+    figuresOf(side, size, 4 * settings.seconds).finally(cleanUp),
   );
-  printTable(`${titleOf(size)}, beside etcd ${etcdVersion()}`, [
-    '',
-    'KeychainDB',
-    'etcd',
-    'ratio (range)',
-    'goal',
-  ]);
-  for (const [name, goal] of Object.entries(goals)) {
-    const { medians, spread } = compare(rounds, name as keyof Figures);
-    printRow([name, ...medians, spread, goal]);
+  printTable(titleOf(size), ['', 'KeychainDB', name, 'ratio']);
+  for (const figure of Object.keys(rounds[0]?.[0] ?? {}) as (keyof Figures)[]) {
+    const { medians, spread } = compare(rounds, figure);
+    printRow([figure, ...medians, spread]);
   }
 }
 
-async function figuresOf(product: Product, size: Size): Promise<Figures> {
-  const lab = await startCluster({ product, count: 1, withoutIpc: true });
+async function figuresOf(side: ClusterOptions, size: Size, seconds: number): Promise<Figures> {
+  const lab = await startCluster({ ...side, count: 1, withoutIpc: true });
   const first = lab.named('s1');
   const rateOf = async (load: string): Promise<number> =>
-    (await goClient(lab, { load, seconds: loadSeconds, ...size })).perSecond;
+    (await goClient(lab, { load, seconds, ...size })).perSecond;
   const figures = {
-    'fill /s': await rateOf('fill:128'),
-    'get /s': await rateOf('get:64'),
-    'page /s': await rateOf('page:2'),
-    'put /s': await rateOf('put:64'),
-    'MB written': procField(first.pid, 'io', 'write_bytes') / 1e6,
-    'start, s': await lab.kill('s1').then(() => secondsOf(() => start(lab, 's1'))),
-    'join, s': await secondsOf(() => besideWrites(first, 10, () => joinSecond(lab))),
+    'fill, puts a second': await rateOf('fill:128'),
+    'gets a second': await rateOf('get:64'),
+    'pages of 500 keys a second': await rateOf('page:2'),
+    'puts a second after the fill': await rateOf('put:64'),
+    'written to the disk, GB': procField(first.pid, 'io', 'write_bytes') / 1e9,
+    'peak memory, MiB': residentMb(lab, 'VmHWM'),
+    'start after a kill, s': await lab.kill('s1').then(() => secondsOf(() => start(lab, 's1'))),
+    'join of an empty server, s': await secondsOf(() =>
+      besideWrites(first, 10, () => joinSecond(lab)),
+    ),
   };
-  say(`${product}: ${JSON.stringify(figures)}`);
+  say(`${side.checkout ?? lab.product}: ${JSON.stringify(figures)}`);
   return figures;
 }
 

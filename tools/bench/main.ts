@@ -1,6 +1,7 @@
 /* npm run bench -- [PART…] [FLAGS]: README.md here explains both. */
 import { parseArgs } from 'node:util';
 import { apiRows, apis } from './apis.js';
+import { comparison, comparisonRows } from './comparison.js';
 import { costRows, costs } from './costs.js';
 import { growth, growthRows } from './growth.js';
 import { large, largeRows } from './large.js';
@@ -19,6 +20,7 @@ interface Part {
 }
 
 const parts: Readonly<Record<string, Part>> = {
+  compare: { rows: comparisonRows, run: comparison },
   speed: { rows: speedRows, run: speed },
   network: { rows: networkRows, run: network },
   costs: { rows: costRows, run: costs },
@@ -38,8 +40,8 @@ const { values, positionals } = parseArgs({
     bytes: { type: 'string' },
     'in-flight': { type: 'string' },
     'memory-mib': { type: 'string', default: '2048' },
-    rounds: { type: 'string', default: '3' },
-    seconds: { type: 'string', default: '1.5' },
+    rounds: { type: 'string' },
+    seconds: { type: 'string' },
     'warm-up': { type: 'string', default: '12' },
     batch: { type: 'string', default: '20' },
     pods: { type: 'string', default: '150' },
@@ -48,11 +50,17 @@ const { values, positionals } = parseArgs({
     together: { type: 'boolean', default: false },
     share: { type: 'string', default: '0.15' },
     stretch: { type: 'string' },
-    'data-mb': { type: 'string', default: '1000' },
+    'data-mb': { type: 'string' },
     chart: { type: 'string' },
     profiles: { type: 'string' },
   },
 });
+
+const names = positionals.length > 0 ? positionals : ['compare'];
+/** More and shorter rounds give the comparison steadier medians in the same time. */
+const defaults = names.includes('compare')
+  ? { rounds: '5', seconds: '1', dataMb: '2000' }
+  : { rounds: '3', seconds: '1.5', dataMb: '1000' };
 
 const settings: Settings = {
   rows: values.rows?.split(','),
@@ -64,8 +72,8 @@ const settings: Settings = {
   inFlight:
     values['in-flight'] === undefined ? undefined : numberOf('in-flight', values['in-flight'], 1),
   memoryMib: numberOf('memory-mib', values['memory-mib'], 128),
-  rounds: numberOf('rounds', values.rounds, 1),
-  seconds: numberOf('seconds', values.seconds, 0.1),
+  rounds: numberOf('rounds', values.rounds ?? defaults.rounds, 1),
+  seconds: numberOf('seconds', values.seconds ?? defaults.seconds, 0.1),
   warmUp: numberOf('warm-up', values['warm-up'], 0),
   batch: numberOf('batch', values.batch, 1),
   pods: numberOf('pods', values.pods, 1),
@@ -74,7 +82,7 @@ const settings: Settings = {
   together: values.together,
   share: numberOf('share', values.share, 0.04),
   stretch: numberOf('stretch', values.stretch ?? `${Math.max(1, 1 / Number(values.share))}`, 1),
-  dataMb: numberOf('data-mb', values['data-mb'], 1),
+  dataMb: numberOf('data-mb', values['data-mb'] ?? defaults.dataMb, 1),
   chart: values.chart,
   profiles: values.profiles,
 };
@@ -91,13 +99,11 @@ function numberOf(flag: string, text: string | undefined, least: number): number
     : refuse(`--${flag} needs a number from ${least} on, not "${text}"`);
 }
 
-const wanted = (positionals.length > 0 ? positionals : ['speed', 'network', 'costs']).map(
-  (name) => ({
-    name,
-    ...(parts[name] ??
-      refuse(`there is no part "${name}": there are ${Object.keys(parts).join(', ')}`)),
-  }),
-);
+const wanted = names.map((name) => ({
+  name,
+  ...(parts[name] ??
+    refuse(`there is no part "${name}": there are ${Object.keys(parts).join(', ')}`)),
+}));
 const known = wanted.flatMap(({ rows }) => rows);
 const unknown = settings.rows?.find((word) => !known.some((row) => fits(row, word)));
 if (unknown !== undefined) refuse(`there is no row "${unknown}": there are ${known.join(', ')}`);

@@ -1,40 +1,51 @@
-/* Latency of one request at a time beside etcd, while relays delay every message between the servers. Clients are not delayed. */
+/* Latency of one request at a time, while relays delay every message between the servers. Clients are not delayed. */
 import type { Lab } from '../lab/processes/cluster.js';
-import { startCluster } from './cluster.js';
+import { baselineOf, startPair } from './cluster.js';
 import { fill, goClient, warmUp } from './go-client.js';
-import { cleanUp, etcdVersion } from './programs.js';
-import { alternate, attempt, compare, type Pair, printRow, printTable } from './report.js';
+import { cleanUp } from './programs.js';
+import {
+  alternate,
+  attempt,
+  type Comparison,
+  compare,
+  type Pair,
+  printRow,
+  printTable,
+} from './report.js';
 import { chosen, type Settings } from './settings.js';
 
-/** Servers and their one-way delay, each with the latency of a put that we aim at, as a multiple of etcd's. Delays only rise. */
-const goals: Readonly<Record<string, number>> = { '3:1ms': 1.25, '3:10ms': 1.1, '5:10ms': 1.6 };
+/** Servers and their one-way delay. Delays only rise. */
+export const networkRows = ['3:1ms', '3:10ms', '5:10ms'];
 const keys = 1_000;
 
-export const networkRows = Object.keys(goals);
-
 export async function network(settings: Settings): Promise<void> {
-  const header = ['servers:delay', 'load', 'KeychainDB, ms', 'etcd, ms', 'ratio (range)', 'goal'];
-  printTable(`Mean latency over a delayed network, beside etcd ${etcdVersion()}`, header);
+  const { name } = baselineOf(settings);
+  const columnsOf = (load: string): string[] => [`${load}, ms: KeychainDB / ${name}`, 'ratio'];
+  printTable('Latency over a network', [
+    'servers',
+    'one-way delay',
+    ...['get', 'put'].flatMap(columnsOf),
+  ]);
   let clusters: Pair<Lab> | undefined;
   for (const row of chosen(networkRows, settings.rows)) {
     const [count = 0, delayMs = 0] = row.split(':').map(Number.parseFloat);
     await attempt(row, async () => {
       if (clusters?.[0].processes.length !== count) clusters = await warmPair(count, settings);
       for (const { relay } of clusters.flatMap(({ processes }) => processes)) relay?.delay(delayMs);
-      printRow([row, ...(await latencies(clusters, 'put:1', settings)), `≤ ${goals[row]}`]);
-      const brief = { ...settings, seconds: settings.seconds / 3 };
-      printRow([row, ...(await latencies(clusters, 'get:1', brief)), '']);
+      const put = await latencies(clusters, 'put:1', settings);
+      const get = await latencies(clusters, 'get:1', {
+        ...settings,
+        seconds: settings.seconds / 3,
+      });
+      const cells = [get, put].flatMap(({ medians, spread }) => [medians.join(' / '), spread]);
+      printRow([`${count}`, `${delayMs} ms`, ...cells]);
     });
   }
 }
 
 async function warmPair(count: number, settings: Settings): Promise<Pair<Lab>> {
   await cleanUp();
-  const options = { count, isRelayed: true };
-  const clusters = await Promise.all([
-    startCluster(options),
-    startCluster({ ...options, product: 'etcd' }),
-  ]);
+  const clusters = await startPair(baselineOf(settings).options, { count, isRelayed: true });
   for (const cluster of clusters) {
     await fill(cluster, { keys }, settings);
     await warmUp(cluster, { load: 'get:1', keys, seconds: settings.warmUp / 4 });
@@ -48,11 +59,10 @@ async function latencies(
   clusters: Pair<Lab>,
   load: string,
   { rounds, seconds }: Settings,
-): Promise<readonly string[]> {
+): Promise<Comparison> {
   const means = await alternate(clusters, rounds, async (cluster) => {
     const { perSecond } = await goClient(cluster, { load, keys, seconds });
     return { ms: 1_000 / perSecond };
   });
-  const { medians, spread } = compare(means, 'ms');
-  return [load, ...medians, spread];
+  return compare(means, 'ms');
 }

@@ -20,7 +20,7 @@ export interface Settings {
   /** Size of the workload of Kubernetes. */
   readonly pods: number;
   readonly workers: number;
-  /** Another built checkout, for the parts `apis` and `speed`. */
+  /** Another built checkout, in place of etcd. */
   readonly beside: string | undefined;
   /** The part `speed` loads both builds at the same time. */
   readonly together: boolean;
@@ -28,7 +28,7 @@ export interface Settings {
   readonly share: number;
   /** The factor for the intervals of capped servers and of their writer. */
   readonly stretch: number;
-  /** Megabytes of values in the row `standby`. */
+  /** Megabytes of values in the row `standby`, and in the large store of `compare`. */
   readonly dataMb: number;
   /** File for the chart of the part `scaling`. */
   readonly chart: string | undefined;

@@ -1,10 +1,9 @@
-/* The first table: throughput and latency of three servers beside three members of etcd. Without --together, the other cluster is idle meanwhile. */
+/* Throughput and latency of three servers beside three members of etcd. Without --together, the other cluster is idle meanwhile. */
 
 import type { Lab } from '../lab/processes/cluster.js';
 import { residentMb } from '../lab/processes/usage.js';
-import { startCluster } from './cluster.js';
+import { baselineOf, startPair } from './cluster.js';
 import { fill, type GoResult, goClient, warmUp } from './go-client.js';
-import { etcdVersion } from './programs.js';
 import {
   alternate,
   attempt,
@@ -55,25 +54,17 @@ const headerOf = (other: string): readonly string[] => [
   'ratio of p99',
 ];
 
-/** The same two clusters grow from size to size. */
 export async function speed(settings: Settings): Promise<void> {
   const { beside: checkout, bytes, inFlight } = settings;
-  const other = checkout === undefined ? 'etcd' : 'other build';
-  const clusters = await Promise.all([
-    startCluster(),
-    startCluster(checkout === undefined ? { product: 'etcd' } : { checkout }),
-  ]);
-  let first = 0;
-  for (const keys of settings.keys ?? defaultKeys) {
-    for (const cluster of clusters) await fill(cluster, { keys, bytes, first }, settings);
+  const { name: other, title, options } = baselineOf(settings);
+  const clusters = await startPair(options);
+  for await (const { keys, isFirst, warmUpSeconds } of sizesOf(clusters, settings)) {
     printTable(
-      `Through etcd's Go client, beside ${checkout ?? `etcd ${etcdVersion()}`}: ${shown(keys)} keys${bytes ? ` of ${shown(bytes)} bytes` : ''}${inFlight ? `, ${inFlight} in flight in each row` : ''}${settings.together ? ', both at the same time' : ''}`,
+      `Through etcd's Go client, beside ${title}: ${shown(keys)} keys${bytes ? ` of ${shown(bytes)} bytes` : ''}${inFlight ? `, ${inFlight} in flight in each row` : ''}${settings.together ? ', both at the same time' : ''}`,
       headerOf(other),
     );
     for (const row of chosen(speedRows, settings.rows)) {
-      // Later sizes find the code compiled, and only the caches cold.
-      if (first > 0 && row.startsWith('cold-')) continue;
-      const warmUpSeconds = first > 0 ? settings.warmUp / 4 : settings.warmUp;
+      if (!isFirst && row.startsWith('cold-')) continue;
       await attempt(row, async () => {
         const rounds = await roundsOf(clusters, row, keys, { ...settings, warmUp: warmUpSeconds });
         printRow(rowOf(row, keys, rounds));
@@ -85,6 +76,27 @@ export async function speed(settings: Settings): Promise<void> {
     printNote(
       `The largest server then has ${ours} MB of resident memory (${other}: ${theirs} MB).`,
     );
+  }
+}
+
+interface Size {
+  readonly keys: number;
+  readonly isFirst: boolean;
+  /** Later sizes find the code compiled, and only the caches cold. */
+  readonly warmUpSeconds: number;
+}
+
+/** Fills both clusters up to each size in turn. */
+export async function* sizesOf(clusters: Pair<Lab>, settings: Settings): AsyncGenerator<Size> {
+  let first = 0;
+  for (const keys of settings.keys ?? defaultKeys) {
+    for (const cluster of clusters)
+      await fill(cluster, { keys, bytes: settings.bytes, first }, settings);
+    yield {
+      keys,
+      isFirst: first === 0,
+      warmUpSeconds: first === 0 ? settings.warmUp : settings.warmUp / 4,
+    };
     first = keys;
   }
 }
