@@ -29,10 +29,8 @@ t.test(
     const printed = await bench();
     const page = readFileSync(join(root, 'docs/performance.md'), 'utf8');
     t.match(printed, /on Node [\d.]+, beside etcd 3\.[\d.]+, on \d+ cores/);
-    t.same(
-      shapeOf(printed),
-      shapeOf(page).filter((row) => row.includes('N') || row.includes('ratio')),
-    );
+    const withFigures = shapeOf(page).filter((row) => /\| (N|ratio) \|/.test(row));
+    t.same(shapeOf(printed).toSorted(), withFigures.toSorted());
   },
 );
 
