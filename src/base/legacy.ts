@@ -18,6 +18,8 @@
  * - Coordinators remember no recent changes, ranges report no sizes, and spans name no server. Views have no `strictFlags`.
  * - A member announces no dispute, and its verdict against a serving spare names none.
  * - Stores have no receipts, and do not note the addresses of coordinators.
+ * Before 0.6.0:
+ * - Evictions name no cause, heartbeats no nonce, and pre-votes nothing about restarts. Only spares follow the log while they wait.
  */
 
 /** The first release with a feature, for errors that ask for an upgrade. */

@@ -9,5 +9,7 @@
  * - 2: `leases_checkpointed`, `tokens_prolonged` and `TxnRecord.deleted_ranges` in the chain's log; version records in snapshots.
  * - 3: `note_servers` and `set_min_copies` in the coordinators' log, and views with a minimum of copies.
  *   `AuthChanged.standby` and `PasswordSalt.bcrypt` in the chain's log; `SnapshotChunk.sealed`.
+ * - 4: `Member.is_new`, `Member.nonce` and `EligibleStores.is_reinstated` in views; a minimum of copies for two servers; every waiting
+ *   node follows the committed log.
  */
-export const recordLevelKnown = 3;
+export const recordLevelKnown = 4;

@@ -1,16 +1,12 @@
 import { filter, firstValueFrom, merge, Observable } from 'rxjs';
 import type { AwakeClock } from '../base/awake-clock.js';
-import { equalBytes } from '../base/bytes.js';
 import { type Clock, pause } from '../base/clock.js';
 import { isReason, KeychainError } from '../base/errors.js';
-import { commandLine } from '../base/shell-command.js';
 import type { Timing } from '../base/timing.js';
 import {
   type AddMemberRequest,
   type ChooseCopyRequest,
   type DrainMemberRequest,
-  type EligibleStore,
-  type Member,
   type RecoverChainRequest,
   RegistryCommand,
   RegistryResult,
@@ -18,13 +14,14 @@ import {
   type ReorderChainRequest,
   type SetChainLengthRequest,
   type SetMinCopiesRequest,
-  type View,
 } from '../gen/keychaindb/v1/coordinator.js';
-import { isEligible, isShort, servingOf } from '../model/view.js';
 import type { ProposeOutcome, RaftMember } from '../raft/raft.js';
-import { isSound, isTied, whyNotChosen } from './detector/evidence.js';
+import { factsOf } from './detector/detector.js';
+import { isTied, whyNotChosen } from './detector/evidence.js';
+import type { Facts } from './detector/facts.js';
 import { isMember } from './detector/notices.js';
-import { type DetectorState, hasJustStarted, isHeard, patientTiming } from './detector/state.js';
+import { whyTooFewCopies } from './detector/removal.js';
+import { type DetectorState, hasJustStarted } from './detector/state.js';
 import { whyNotRecovered } from './detector/status.js';
 import { chainLengthMax, checkMember, checkNamed, whyFull } from './registry/member-name.js';
 import { levelOfMinCopies } from './registry/min-copies.js';
@@ -94,11 +91,8 @@ export class Operator {
     const { view } = registry.state;
     checkNamed('id', [request.id], view);
     checkNamed('lost_ids', request.lostIds, view);
-    const { detector, awake, timing } = this.#options;
-    const now = awake.monotonic();
-    if (hasJustStarted(detector, timing, now)) throw this.#tooEarly();
-    const patient = patientTiming(view, detector, timing, now);
-    const why = whyNotRecovered(registry.state, detector, patient, now, request.id);
+    this.#mustHaveListened();
+    const why = whyNotRecovered(this.#facts(), request.id);
     if (why !== '') throw new KeychainError('LAST_SERVING', why);
     const { expectedEpoch } = request;
     const value = { ...request, expectedEpoch: expectedEpoch === 0 ? view.epoch : expectedEpoch };
@@ -107,7 +101,7 @@ export class Operator {
 
   /** The chosen node stores the choice, and notifies its rivals (R18). So this waits for its heartbeat, not for the log. */
   async chooseCopy({ id, expectedEpoch }: ChooseCopyRequest, timeoutMs: number): Promise<void> {
-    const { registry, detector, awake, timing, choose } = this.#options;
+    const { registry, detector, timing, choose } = this.#options;
     const until = this.#clock.monotonic() + timeoutMs;
     await this.#learns(expectedEpoch, timeoutMs);
     const { view } = registry.state;
@@ -116,12 +110,8 @@ export class Operator {
       const message = `the view is of epoch ${view.epoch}, not ${expectedEpoch}`;
       throw new KeychainError('STALE_EPOCH', message);
     }
-    const now = awake.monotonic();
-    if (hasJustStarted(detector, timing, now)) throw this.#tooEarly();
-    const patient = patientTiming(view, detector, timing, now);
-    const refusal = whyNotChosen(view, id, (m) =>
-      isHeard(detector, m, patient, now) ? detector.heard.get(m.id)?.beat : undefined,
-    );
+    this.#mustHaveListened();
+    const refusal = whyNotChosen(view, id, this.#facts().beatOf);
     if (refusal !== undefined) throw refusal;
     while (isTied(detector.heard.get(id)?.beat)) {
       if (this.#clock.monotonic() + timing.heartbeatMs >= until) {
@@ -140,8 +130,7 @@ export class Operator {
       throw new KeychainError('BAD_REQUEST', message, { field: 'length' });
     }
     const command = { $case: 'setChainLength', value: request } as const;
-    this.#mustKeepEligible(command);
-    this.#mustKeepIntact(command);
+    this.#mustKeepCopies(command);
     await this.#command(command, timeoutMs);
   }
 
@@ -153,7 +142,7 @@ export class Operator {
       throw new KeychainError('CONDITION_FAILED', message);
     }
     const command = { $case: 'setMinCopies', value: request } as const;
-    this.#mustKeepEligible(command);
+    this.#mustKeepCopies(command);
     await this.#command(command, timeoutMs);
   }
 
@@ -167,9 +156,7 @@ export class Operator {
     await this.#learns(request.expectedEpoch, timeoutMs);
     checkNamed('id', [request.id], this.#options.registry.state.view);
     for (;;) {
-      this.#mustNotBeLast(request.id);
-      this.#mustKeepEligible({ $case, value: request });
-      this.#mustKeepIntact({ $case, value: request });
+      this.#mustKeepCopies({ $case, value: request });
       const { epoch } = this.#options.registry.state.view;
       const expectedEpoch = request.expectedEpoch === 0 ? epoch : request.expectedEpoch;
       const remaining = until - this.#clock.monotonic();
@@ -210,56 +197,23 @@ export class Operator {
     return new KeychainError('NO_LEADER', message);
   }
 
-  /** C4: while no serving member is heard, an eligible store may be the last complete one. */
-  #mustKeepEligible(command: RegistryCommand['command']): void {
-    const { state } = this.#options.registry;
-    const next = decide(state, { command }).events[0]?.view ?? state.view;
-    const dropped = state.view.eligible?.stores.find((store) => !isEligible(next, store));
-    if (dropped !== undefined) this.#mustHearOneOf(servingOf(state.view), dropped.id);
-  }
-
-  /** R18: beside members with evidence against them, a store that no longer counts may be the last intact one. */
-  #mustKeepIntact(command: RegistryCommand['command']): void {
-    const { registry, detector } = this.#options;
-    const { view } = registry.state;
-    const next = decide(registry.state, { command }).events[0]?.view ?? view;
-    const intactIn = (each: View): readonly EligibleStore[] =>
-      [...servingOf(each), ...(each.eligible?.stores ?? [])].filter(({ id, storeId }) => {
-        const beat = detector.heard.get(id)?.beat;
-        return beat === undefined || (isSound(beat) && equalBytes(beat.storeId, storeId));
-      });
-    const [last] = intactIn(view);
-    if (last === undefined || intactIn(next).length > 0) return;
-    const override = commandLine(['chain', 'min-copies'], ['1']);
-    const remedy = isShort(view)
-      ? `start it, or if it is lost for good, run \`${override}\` first`
-      : 'wait until they have been repaired';
-    const message = `${last.id} may have the last intact copy of the data, because the other stores are damaged: ${remedy}`;
-    throw new KeychainError('LAST_SERVING', message);
-  }
-
-  /** R10: no member goes unless another serving one was heard. */
-  #mustNotBeLast(id: string): void {
-    const serving = servingOf(this.#options.registry.state.view);
-    const others = serving.filter((m) => m.id !== id);
-    if (others.length > 0 && others.length < serving.length) this.#mustHearOneOf(others, id);
-  }
-
-  /** @param id the member whose store would no longer count */
-  #mustHearOneOf(others: readonly Member[], id: string): void {
+  #facts(): Facts {
     const { registry, detector, awake, timing } = this.#options;
-    const { view } = registry.state;
-    const now = awake.monotonic();
-    // If all members die together, one of them was heard last: this is no evidence that it has outlived the others.
-    const recentMs = patientTiming(view, detector, timing, now).detectionMs / 2;
-    const isHeardOther = others.some((m) => isHeard(detector, m, { detectionMs: recentMs }, now));
-    if (!isHeardOther) {
-      if (hasJustStarted(detector, timing, now)) throw this.#tooEarly();
-      throw new KeychainError(
-        'LAST_SERVING',
-        `no other serving member is heard: without ${id} the data may be gone; bring one of ${others.map((m) => m.id).join(', ')} back first`,
-      );
-    }
+    return factsOf(registry.state, detector, timing, awake.monotonic());
+  }
+
+  #mustHaveListened(): void {
+    const { detector, awake, timing } = this.#options;
+    if (hasJustStarted(detector, timing, awake.monotonic())) throw this.#tooEarly();
+  }
+
+  #mustKeepCopies(command: RegistryCommand['command']): void {
+    const facts = this.#facts();
+    const next = decide(facts.registry, { command }).events[0]?.view ?? facts.view;
+    const why = whyTooFewCopies(facts, next, { acceptsDamage: command?.$case === 'setMinCopies' });
+    if (why === '') return;
+    this.#mustHaveListened();
+    throw new KeychainError('LAST_SERVING', why);
   }
 
   /** Proposes a command, and returns when this coordinator has applied it, so that the next request here sees the change. */

@@ -12,6 +12,7 @@ import {
   emptyRegistry,
   encodeRegistry,
   evolve,
+  type RegistryEvent,
   type RegistryState,
 } from './registry/registry-state.js';
 
@@ -27,8 +28,8 @@ export class RegistryMachine implements ReplicatedStateMachine {
   }
 
   apply(entry: CommittedEntry): Uint8Array {
-    const { state, reason, message } = applyCommand(this.state, entry.payload, entry.at);
-    this.recent.viewApplied(state.view, entry.at);
+    const { state, reason, message, evicted } = applyCommand(this.state, entry.payload, entry.at);
+    this.recent.viewApplied(state.view, entry.at, evicted);
     if (state !== this.state) this.state$.next(state);
     const { command } = RegistryCommand.decode(entry.payload);
     if (command?.$case === 'addMember' && reason === '') this.added$.next(command.value.id);
@@ -54,6 +55,7 @@ export interface Applied {
   readonly state: RegistryState;
   readonly reason: string;
   readonly message: string;
+  readonly evicted: RegistryEvent['evicted'];
 }
 
 /** Applies one entry: for the state machine, and for tools that replay a log. */
@@ -61,7 +63,7 @@ function applyCommand(state: RegistryState, payload: Uint8Array, at: number): Ap
   const { events, reason, message } = decide(state, RegistryCommand.decode(payload));
   const next = events.reduce((before, event) => evolve(before, event, at), state);
   if (next !== state) assertView(state.view, next.view);
-  return { state: next, reason, message };
+  return { state: next, reason, message, evicted: events[0]?.evicted };
 }
 
 /** Applies one entry of a coordinator's log to the registry; undefined for a leader's own entry. */

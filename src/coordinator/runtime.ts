@@ -18,6 +18,7 @@ import type { Standby } from '../gen/keychaindb/v1/auth.js';
 import {
   type ChainStatusResponse,
   CoordinatorPush,
+  type Eviction,
   type NodeHeartbeat,
   RegistryCommand,
   RegistryResult,
@@ -34,12 +35,14 @@ import type { Prober } from '../rpc/streams/probe.js';
 import { Clocks } from './clocks.js';
 import {
   type CoordinatorEffect,
+  type CoordinatorEvent,
   type CoordinatorInput,
   type CoordinatorState,
   startState,
   step,
 } from './detector/core.js';
-import type { Known } from './detector/state.js';
+import { factsOf } from './detector/detector.js';
+import { hasJustStarted, type Known } from './detector/state.js';
 import { nodesHeard, shownView } from './detector/status.js';
 import { Operator } from './operator.js';
 import type { PrepareRecords } from './prepare-records.js';
@@ -79,7 +82,7 @@ export class CoordinatorHandle {
   /** The detector's clock, which measures the silence of nodes. */
   readonly #awake: AwakeClock;
   readonly #state: CoordinatorState;
-  readonly #loop: Loop<CoordinatorInput, never, CoordinatorEffect>;
+  readonly #loop: Loop<CoordinatorInput, CoordinatorEvent, CoordinatorEffect>;
   /** Ends the subscriptions and the ticks. */
   readonly #running: Subscription;
   #cancelHalfTick: Cancel | undefined;
@@ -142,7 +145,9 @@ export class CoordinatorHandle {
     );
     const inputs$ = merge<CoordinatorInput[]>(
       leads$.pipe(map(() => ({ type: 'LeadershipChanged' }))),
-      this.view$.pipe(map((view) => ({ type: 'ViewApplied', view }))),
+      this.view$.pipe(
+        map((view) => ({ type: 'ViewApplied', view, evictions: this.evictionsOf(view) })),
+      ),
       registry.added$.pipe(map((id) => ({ type: 'MemberAdded', id }))),
       group$.pipe(map(() => ({ type: 'GroupChanged' }))),
     );
@@ -159,6 +164,7 @@ export class CoordinatorHandle {
         type: 'Ticked',
         lateMs: lateness.stallMs,
         awakeShare: lateness.awakeShare(awakeMs),
+        answering: this.#state.isLeader ? this.#options.raft.answering : [],
       });
     return every(this.#clock, heartbeatMs, () => {
       lateness.ticked();
@@ -255,7 +261,19 @@ export class CoordinatorHandle {
   /** The view for people. */
   shownView(): View {
     const { registry, timing } = this.#options;
-    return shownView(registry.state, this.#state.detector, timing, this.#awake.monotonic());
+    const [{ detector }, now] = [this.#state, this.#awake.monotonic()];
+    const facts = factsOf(registry.state, detector, timing, now);
+    return shownView(facts, hasJustStarted(detector, timing, now));
+  }
+
+  /** The decisions of this coordinator while it leads. */
+  get events$(): Observable<CoordinatorEvent> {
+    return this.#loop.events$;
+  }
+
+  /** The evictions that have made a recent view. */
+  evictionsOf(view: View): readonly Eviction[] {
+    return this.#options.registry.recent.evictionsOf(view);
   }
 
   /** `shownView` for requests. Throws NO_LEADER while this coordinator doesn't know which of its entries are committed. */
@@ -275,8 +293,9 @@ export class CoordinatorHandle {
     return last.index <= applied || (!hasNone && applied !== this.#restored);
   }
 
-  chainStatus(): Pick<ChainStatusResponse, 'view' | 'nodes'> {
-    return { view: this.members(), nodes: this.nodes() };
+  chainStatus(): Pick<ChainStatusResponse, 'view' | 'nodes' | 'evictions'> {
+    const evictions = this.#options.registry.recent.evictionsUntil(this.#clock.wall());
+    return { view: this.members(), nodes: this.nodes(), evictions };
   }
 
   /** The status that the nodes report of themselves in heartbeats. */

@@ -1,4 +1,4 @@
-import { distinctUntilChanged, map, pairwise, skipWhile } from 'rxjs';
+import { distinctUntilChanged, filter, map, mergeMap, pairwise, skipUntil, skipWhile } from 'rxjs';
 import { toHex } from '../base/bytes.js';
 import type { Cancel } from '../base/clock.js';
 import type { Member, MemberState, View } from '../gen/keychaindb/v1/coordinator.js';
@@ -12,7 +12,15 @@ import { type Metrics, type MetricTable, membersByState } from '../telemetry/met
 import type { RequestMeter } from '../telemetry/request-meter.js';
 import { type Instance, type SpanFacts, type SpanSink, spanOf } from '../telemetry/span.js';
 import { spanIdOf, traceIdNamed } from '../telemetry/span-ids.js';
-import { changeSpanOf, describeChain, describeChange, stateName } from '../telemetry/view-spans.js';
+import {
+  changeSpanOf,
+  describeChain,
+  describeChange,
+  describeEviction,
+  stateName,
+} from '../telemetry/view-spans.js';
+import type { CoordinatorEvent } from './detector/core.js';
+import { causes } from './detector/evictions.js';
 import type { RegistryMachine } from './registry-machine.js';
 import type { CoordinatorHandle } from './runtime.js';
 
@@ -43,7 +51,9 @@ export function traceCoordinator(options: CoordinatorTracingOptions): Cancel {
   let electionFrom = 0;
   const following = coordinator.view$.subscribe((view) => {
     const endUs = micros();
+    const [eviction] = coordinator.evictionsOf(view);
     const change = describeChange(before, view);
+    const why = eviction === undefined ? '' : `; ${describeEviction(eviction)}`;
     const joined = joins.moved(view, endUs);
     // Every coordinator applies every view; the leader, which proposed it, records it.
     if (raft.status.role === 'leader') {
@@ -53,12 +63,19 @@ export function traceCoordinator(options: CoordinatorTracingOptions): Cancel {
         'keychaindb.epoch': view.epoch,
         'keychaindb.change': change,
         'keychaindb.members': describeChain(view),
+        ...(eviction && {
+          'keychaindb.eviction.cause': eviction.cause,
+          'keychaindb.eviction.evidence': eviction.evidence,
+        }),
       };
       record({ ...changeSpanOf(view), name: 'chain.view_change', startUs, endUs, attributes });
       joined.forEach(record);
     }
     const level = isSaying ? 'info' : 'debug';
-    log[level]({ epoch: view.epoch, change }, `epoch ${view.epoch}: ${change}`);
+    log[level](
+      { epoch: view.epoch, change, cause: eviction?.cause },
+      `epoch ${view.epoch}: ${change}${why}`,
+    );
     before = view;
   });
   const elections = raft.status$.subscribe((next) => {
@@ -83,8 +100,43 @@ export function traceCoordinator(options: CoordinatorTracingOptions): Cancel {
     }
   });
   following.add(elections);
+  following.add(coordinator.events$.subscribe((event) => logDecision(event, log)));
   return () => following.unsubscribe();
 }
+
+/** A proposal may come to nothing, so only the view that it makes is logged by default. */
+function logDecision(event: CoordinatorEvent, log: Logger): void {
+  const { id: member } = event;
+  if (event.type === 'MemberHeldBack') {
+    log.info({ member, obstacle: event.kind }, `${member} waits: ${event.why}`);
+    return;
+  }
+  const { change, cause, evidence } = event;
+  log.debug({ member, cause }, `proposes to ${change} ${member}: ${evidence}`);
+}
+
+/** The evictions since the start, by cause. Those that a coordinator applies again from its own log do not count. */
+function countEvictions(
+  raft: RaftMember,
+  coordinator: CoordinatorHandle,
+): ReadonlyMap<string, number> {
+  const counts = new Map<string, number>(causes.map((cause) => [cause, 0]));
+  const replayed = raft.status.last.index;
+  coordinator.view$
+    .pipe(
+      skipUntil(raft.status$.pipe(filter(({ applied }) => applied >= replayed))),
+      mergeMap((view) => coordinator.evictionsOf(view)),
+    )
+    .subscribe(({ cause }) => counts.set(cause, (counts.get(cause) ?? 0) + 1));
+  return counts;
+}
+
+const ofEvictions: MetricTable<ReadonlyMap<string, number>> = {
+  evictions_total: [
+    'Members that have lost their places in the chain, by cause. Every coordinator counts all of them.',
+    (counts) => [...counts].map(([cause, value]) => ({ labels: { cause }, value })),
+  ],
+};
 
 function stands({ role }: RaftStatus): boolean {
   return role === 'pre-candidate' || role === 'candidate';
@@ -231,6 +283,8 @@ export function coordinatorMetrics(
   metrics.requests(meter);
   metrics.table(ofRaft, () => raft.status);
   metrics.table(ofChain, () => coordinator);
+  const evictions = countEvictions(raft, coordinator);
+  metrics.table(ofEvictions, () => evictions);
   metrics.queues(() => [
     { name: 'proposals', length: raft.waiting, limit: proposalsMax },
     { name: 'uncommitted_bytes', length: raft.state.uncommittedBytes, limit: uncommittedBytesMax },

@@ -1,4 +1,4 @@
-import { equalBytes } from '../base/bytes.js';
+import { equalBytes, noBytes } from '../base/bytes.js';
 import { type Member, MemberState, type View } from '../gen/keychaindb/v1/coordinator.js';
 
 /*
@@ -13,12 +13,24 @@ export interface Name {
   readonly incarnation: number;
 }
 
+export type Process = Name & Pick<Member, 'storeId' | 'nonce'>;
+
 export function nameKey(name: Name): string {
   return `${name.id}/${name.incarnation}`;
 }
 
 export function sameName(a: Name, b: Name): boolean {
   return a.id === b.id && a.incarnation === b.incarnation;
+}
+
+/** Two processes can draw the same incarnation: after a store was lost or reverted, and the clock went back. */
+export function isSameStart(member: Member, process: Process): boolean {
+  const { storeId, nonce = process.nonce } = member;
+  return (
+    sameName(member, process) &&
+    equalBytes(storeId, process.storeId) &&
+    equalBytes(nonce ?? noBytes, process.nonce ?? noBytes)
+  );
 }
 
 export function isServing(member: Pick<Member, 'state'> | undefined): boolean {
@@ -112,7 +124,7 @@ export function roleOf(member: Member, { members }: Chain): Role {
   if (isReplica(member)) return 'replica';
   const chain = members.filter(holdsPlace);
   const at = chain.indexOf(member);
-  if (at < 0) return members.includes(member) ? 'joining' : '';
+  if (at < 0) return isFed(member) ? 'joining' : '';
   if (chain.length === 1) return 'only';
   if (at === 0) return 'head';
   return at === chain.length - 1 ? 'tail' : 'middle';
@@ -148,12 +160,22 @@ export function mayReinstate(view: View, node: Member): boolean {
   return isSurvivor(view, node) || (view.eligible?.isNewChain === true && !node.spare);
 }
 
+/** The record level from which on every waiting node follows the log, and views name new members, nonces and reinstatements. */
+export const levelOfFollowers = 4;
+
 /**
- * R32: the spares that follow the committed log. A spare is none while its former incarnation is in the chain, or while it is eligible: its
- * store may have to go on alone (R10, C4), so it must keep its staged entries.
+ * R32: the waiting nodes that follow the committed log. A node follows nobody while its former incarnation is in the chain: its store may
+ * have to go on alone (R10), so it must keep its staged entries.
  */
+export function followersOf(view: View): readonly Member[] {
+  const follows = (m: Member): boolean =>
+    view.records < levelOfFollowers
+      ? isReplica(m) && !isEligible(view, m)
+      : m.state === MemberState.WAITING && (!m.drained || isShort(view));
+  return view.others.filter((m) => follows(m) && !view.members.some(({ id }) => id === m.id));
+}
+
+/** The followers that are read replicas. */
 export function sparesOf(view: View): readonly Member[] {
-  return view.others.filter(
-    (m) => isReplica(m) && !view.members.some(({ id }) => id === m.id) && !isEligible(view, m),
-  );
+  return followersOf(view).filter(isReplica);
 }

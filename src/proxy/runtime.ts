@@ -205,6 +205,7 @@ class RunningProxy implements ProxyHandle {
   }
 
   #viewSeen(view: View): void {
+    this.#tracing?.viewSeen(view, this.#clock.monotonic());
     this.#shortSince = isShort(view) ? (this.#shortSince ?? this.#clock.monotonic()) : undefined;
     this.#views.next(view);
   }

@@ -2,6 +2,7 @@ import { merge, type Observable, Subject, switchMap, take, tap } from 'rxjs';
 import { reasonStatus } from '../base/errors.js';
 import { LineLimit } from '../base/line-limit.js';
 import type { Random } from '../base/random.js';
+import type { View } from '../gen/keychaindb/v1/coordinator.js';
 import type { Operation, OperationResult } from '../gen/keychaindb/v1/kv.js';
 import type { RequestId } from '../gen/keychaindb/v1/log.js';
 import type { Events } from '../log/loop/loop.js';
@@ -11,12 +12,16 @@ import { contextOf, isSampled, parentIdOf, traceIdOf } from '../rpc/streams/trac
 import type { RequestMeter } from '../telemetry/request-meter.js';
 import { type Instance, type Span, SpanKind, type SpanSink, spanOf } from '../telemetry/span.js';
 import { FreshIds } from '../telemetry/span-ids.js';
+import { changeSpanOf } from '../telemetry/view-spans.js';
 import { keysText, requestAttributes } from '../telemetry/write-spans.js';
 import type { ClientMeter, RequestFields } from './client-meter.js';
 import type { Audit } from './login/audit.js';
 import type { Resend } from './login/logins.js';
 import { attemptTrace } from './routing/core.js';
 import type { Attempt, Pending, ProxyEvent, ProxyInput } from './routing/state.js';
+
+/** The loss and return of a server make about five views. */
+const changesMax = 16;
 
 /** The receivers of a proxy's reports. */
 export interface ProxyTelemetry {
@@ -83,11 +88,18 @@ export class ProxyTracing {
   readonly #sampled = new Subject<void>();
   /** For failed or slow writes. Keeping one costs a call to every member: more would keep an overloaded cluster slow. */
   readonly #notes = new LineLimit();
+  /** The newest changes of the chain, and when they arrived. */
+  #changes: readonly { readonly view: View; readonly at: number }[] = [];
 
   constructor(telemetry: ProxyTelemetry, random: Random) {
     this.#telemetry = telemetry;
     this.#random = random;
     this.#ids = new FreshIds(random.bytes(16));
+  }
+
+  /** The span of an operation links to the changes through which it has waited: their traces say why. */
+  viewSeen(view: View, at: number): void {
+    this.#changes = [...this.#changes.slice(1 - changesMax), { view, at }];
   }
 
   /**
@@ -204,6 +216,7 @@ export class ProxyTracing {
       parentId: parentIdOf(parent),
       name: `keychaindb.v1.KV/${verb.charAt(0).toUpperCase()}${verb.slice(1)}`,
       kind: SpanKind.SERVER,
+      links: this.#changes.filter(({ at }) => at > beganAt).map(({ view }) => changeSpanOf(view)),
       startUs: micros(beganAt),
       endUs: micros(now),
       attributes: {

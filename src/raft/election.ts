@@ -3,12 +3,13 @@ import type { EntryId } from '../gen/keychaindb/v1/log.js';
 import type { VoteRequest, VoteResponse } from '../gen/keychaindb/v1/raft.js';
 import { followGroup, markSeen } from './change.js';
 import { isMajority, isVoter, votersOf } from './group.js';
-import { standApart } from './limits.js';
+import { deferredRoundsMax, standApart } from './limits.js';
 import { abandonForwarded, abandonProposers } from './proposal.js';
 import { abandonAskedReads, abandonReads } from './reads.js';
 import { appendAsLeader, broadcast } from './replication.js';
 import {
   currentGroup,
+  type ElectionDoubt,
   electionMsOf,
   groupAt,
   hearsLeader,
@@ -50,7 +51,17 @@ export function becomeFollower(turn: Turn, term: number, leader: string | undefi
   state.leader = leader;
   state.votes.clear();
   state.progress.clear();
-  if (leader !== undefined) settleTransfer(turn, leader);
+  if (leader !== undefined) meetLeader(turn, leader);
+}
+
+function meetLeader(turn: Turn, leader: string): void {
+  turn.state.hasKnownLeader = true;
+  turn.state.doubt = noDoubt();
+  settleTransfer(turn, leader);
+}
+
+export function noDoubt(): ElectionDoubt {
+  return { hasRestartedVoter: false, isBehind: false, rounds: 0 };
 }
 
 /**
@@ -72,6 +83,7 @@ export function onLeaderRefused(turn: Turn, leader: string): void {
 /** First asks whether an election could be won (thesis §9.6), so that a member that was cut off disturbs nobody. */
 export function startPreVote(turn: Turn): void {
   const { state } = turn;
+  if (state.role === 'pre-candidate' && hasMajority(state, true)) state.doubt.rounds += 1;
   becomeFollower(turn, state.durable.term, undefined);
   state.role = 'pre-candidate';
   restTimer(turn);
@@ -134,14 +146,16 @@ export function onVoteRequest(turn: Turn, from: string, term: number, request: V
     ? term > durable.term && !hearsLeader(state, now)
     : durable.vote === from || (durable.vote === '' && state.leader === undefined);
   const free = isOpen && (sponsorOf(durable) ?? from) === from;
-  const granted = free && isUpToDate(last, durable.log.last);
+  const isAhead = !isUpToDate(last, durable.log.last);
+  const granted = free && !isAhead;
   if (granted && !preVote) {
     if (durable.vote !== from) turn.emit({ type: 'TermVoted', term: durable.term, vote: from });
     restTimer(turn);
   }
+  const doubts = preVote && { hasRestarted: !state.hasKnownLeader, isAhead };
   turn.send(
     from,
-    { $case: 'voteResponse', value: { preVote, granted } },
+    { $case: 'voteResponse', value: { preVote, granted, ...doubts } },
     { term: granted ? term : durable.term, afterSync: true },
   );
 }
@@ -153,18 +167,32 @@ export function onVoteResponse(turn: Turn, from: string, term: number, vote: Vot
   if (state.role !== 'candidate' && state.role !== 'pre-candidate') return;
   if (!isMine || (vote.granted && term !== asked)) return;
   state.votes.set(from, vote.granted);
+  state.doubt.hasRestartedVoter ||= vote.granted && vote.hasRestarted === true;
+  state.doubt.isBehind ||= vote.isAhead === true;
   countVotes(turn);
 }
 
 function countVotes(turn: Turn): void {
   const { state } = turn;
-  const { group } = currentGroup(state.durable);
-  if (isMajority(group, (id) => state.votes.get(id) === true)) {
-    if (state.role === 'pre-candidate') startElection(turn, false);
-    else becomeLeader(turn);
-  } else if (isMajority(group, (id) => state.votes.get(id) === false)) {
-    becomeFollower(turn, state.durable.term, undefined);
-  }
+  if (hasMajority(state, false)) becomeFollower(turn, state.durable.term, undefined);
+  if (!hasMajority(state, true)) return;
+  if (state.role !== 'pre-candidate') becomeLeader(turn);
+  else if (!defers(state)) startElection(turn, false);
+}
+
+function hasMajority({ durable, votes }: RaftState, answer: boolean): boolean {
+  return isMajority(currentGroup(durable).group, (id) => votes.get(id) === answer);
+}
+
+/**
+ * The longest log wins (decision 18). Raft trusts that a majority includes a holder of each committed entry. After a power cut that holder
+ * may have forgotten the entry, and vote for a member that never had it. So a majority with a restarted voter waits one round for the
+ * other voters, and gives way to one with a newer log. It gives way only for a while, because that voter may be unable to win.
+ */
+function defers({ durable, votes, doubt, hasKnownLeader }: RaftState): boolean {
+  if (durable.term === 0 || (hasKnownLeader && !doubt.hasRestartedVoter)) return false;
+  if (doubt.isBehind) return doubt.rounds < deferredRoundsMax;
+  return doubt.rounds === 0 && !votersOf(currentGroup(durable).group).every((id) => votes.has(id));
 }
 
 /** The no-op of the new term lets entries of older terms be committed (§5.4.2, §8). */
@@ -177,20 +205,23 @@ function becomeLeader(turn: Turn): void {
   followGroup(turn);
   state.proposers.clear();
   state.uncommittedBytes = 0;
-  settleTransfer(turn, state.id);
+  meetLeader(turn, state.id);
   appendAsLeader(turn, noBytes);
   markSeen(turn, state.id);
   state.heartbeatAt = now + state.limits.heartbeatMs;
   broadcast(turn);
 }
 
+/** Has this member answered the leader lately? */
+export function isAnswering(state: RaftState, id: string, now: number): boolean {
+  const { heardAt = Number.NEGATIVE_INFINITY } = state.progress.get(id) ?? {};
+  return id === state.id || now - heardAt < 2 * electionMsOf(state);
+}
+
 /** A leader steps down when no majority answers it (check-quorum, thesis §6.2). */
 export function checkQuorum(turn: Turn): void {
   const { state, now } = turn;
-  const isHeard = (id: string): boolean =>
-    id === state.id ||
-    now - (state.progress.get(id)?.heardAt ?? Number.NEGATIVE_INFINITY) < 2 * electionMsOf(state);
-  if (isMajority(currentGroup(state.durable).group, isHeard)) return;
+  if (isMajority(currentGroup(state.durable).group, (id) => isAnswering(state, id, now))) return;
   becomeFollower(turn, state.durable.term, undefined);
   restTimer(turn);
 }

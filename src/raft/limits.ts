@@ -30,3 +30,5 @@ export const learnerLagMax = 64;
 export const strangersMax = 16;
 /** Milliseconds of silence after which a learner gives way to the next one. */
 export const learnerSilenceMs = 10_000;
+/** Rounds of pre-votes in which a member gives way to a voter with a newer log, after a restart. */
+export const deferredRoundsMax = 10;

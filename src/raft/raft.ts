@@ -73,6 +73,8 @@ export interface RaftMember {
   };
   /** Ids of members that have written to this process. */
   readonly heard: readonly string[];
+  /** At a leader: host:port of the members that answer it. */
+  readonly answering: readonly string[];
   /** Resolves when the entry is applied here (leader) or at the leader (follower: forwarded once). */
   propose(payload: Uint8Array, deadline: Deadline): Promise<ProposeOutcome>;
   /** Adds or removes a member, or hands leadership over. */

@@ -27,6 +27,7 @@ import {
   step,
 } from './core.js';
 import { isBlank, isFounded, persist, readDurable } from './durable-record.js';
+import { isAnswering } from './election.js';
 import { groupOf } from './group.js';
 import type { Occurrence, RaftEffect, RaftInput } from './inputs.js';
 import { keptEntriesDefault, proposalsMax, snapshotEntriesDefault } from './limits.js';
@@ -219,6 +220,12 @@ export class RaftHandle implements RaftMember {
 
   get heard(): readonly string[] {
     return this.#links.told;
+  }
+
+  get answering(): readonly string[] {
+    const now = this.#clock.monotonic();
+    const { members } = this.status.group;
+    return members.filter(({ id }) => isAnswering(this.state, id, now)).map((m) => m.address);
   }
 
   async propose(payload: Uint8Array, { timeoutMs }: Deadline): Promise<ProposeOutcome> {

@@ -180,6 +180,16 @@ interface Storing {
   effects: readonly RaftEffect[];
 }
 
+/** What the pre-votes since the last leader have shown. */
+export interface ElectionDoubt {
+  /** A voter has restarted since, and so may have forgotten entries. */
+  hasRestartedVoter: boolean;
+  /** A voter has a newer log than this member. */
+  isBehind: boolean;
+  /** Rounds that this member has won without standing. */
+  rounds: number;
+}
+
 export type Role = 'follower' | 'pre-candidate' | 'candidate' | 'leader';
 
 export interface RaftLimits {
@@ -215,6 +225,9 @@ export interface RaftState {
   nextStore: number;
   /** The answers to this candidate's request for votes, by member. */
   votes: Map<string, boolean>;
+  /** This process has known a leader, which would have noticed if its disk had forgotten entries (decision 18). */
+  hasKnownLeader: boolean;
+  doubt: ElectionDoubt;
   /** Leader only; by member. */
   progress: Map<string, Progress>;
   /** Number of the leader's newest broadcast. */

@@ -1,5 +1,10 @@
 import { toHex } from '../base/bytes.js';
-import { type Member, MemberState, type View } from '../gen/keychaindb/v1/coordinator.js';
+import {
+  type Eviction,
+  type Member,
+  MemberState,
+  type View,
+} from '../gen/keychaindb/v1/coordinator.js';
 import { isServing } from '../model/view.js';
 import type { SpanLink } from './span.js';
 import { spanIdOf, traceIdNamed } from './span-ids.js';
@@ -42,6 +47,14 @@ export function describeChange(before: View | undefined, after: View): string {
   if (changes.length === 0 && !isOrdered) return `order ${describeChain(after)}`;
   if (before?.minCopies !== after.minCopies) changes.push(`min-copies ${after.minCopies ?? 1}`);
   return changes.join(', ') || 'nothing';
+}
+
+/** E.g. `evicted (silent): silent for 712 ms`. */
+export function describeEviction({
+  cause,
+  evidence,
+}: Pick<Eviction, 'cause' | 'evidence'>): string {
+  return evidence === '' ? `evicted (${cause})` : `evicted (${cause}): ${evidence}`;
 }
 
 function placeName({ state, drained }: Member): string {

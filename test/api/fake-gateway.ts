@@ -248,6 +248,7 @@ function coordinatorsOf(fake: Backend): ClusterVerbs {
         nodes: [heard],
         refused: [],
         strangers: [],
+        evictions: [],
       }),
     transferLeadership: (id) => Promise.resolve(id === '' ? 'c-2' : id),
     snapshotCluster: () => Promise.reject(new Error('not asked here')),

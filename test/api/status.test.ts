@@ -53,7 +53,7 @@ function reportOf(
     others: members.filter((m) => !isMember(m)),
   };
   return statusReport(
-    { view, nodes, refused, strangers: [] },
+    { view, nodes, refused, strangers: [], evictions: [] },
     { members: {}, leader, term: 4, coordinators, heard: [] },
   );
 }
@@ -415,7 +415,7 @@ t.test('a server from before a recovery is no stranger that needs another addres
   const view = { ...emptyRegistry.view, others: [member], recoveredFrom };
   const strangers = [{ process: 'server b', address: member.address, cluster: '07' }];
   const { problems } = statusReport(
-    { view, nodes: [], refused: [], strangers },
+    { view, nodes: [], refused: [], strangers, evictions: [] },
     { members: {}, leader: '', term: 1, coordinators: [], heard: [] },
   );
   t.match(
@@ -444,7 +444,13 @@ t.test('status says how many copies a write has, and which server may be stopped
     const nodes = ids.map((id) => node(id, { damage: id === damaged ? 'a record' : '' }));
     const coordinators = ids.map((id) => coordinator(id, { answered: id !== down, leader: 'a' }));
     return statusReport(
-      { view: { ...view(7, members), others, minCopies: 2 }, nodes, refused: [], strangers: [] },
+      {
+        view: { ...view(7, members), others, minCopies: 2 },
+        nodes,
+        refused: [],
+        strangers: [],
+        evictions: [],
+      },
       { members: {}, leader: 'a', term: 4, coordinators, heard: [] },
     );
   };

@@ -21,7 +21,10 @@ t.test('a chain serves once a serving node is heard, not because it served befor
     incarnation: view.members[0]?.incarnation ?? 0,
   };
   const isServing = (nodes: readonly NodeStatus[]): boolean =>
-    isSo(statusReport({ view, nodes, refused: [], strangers: [] }, cluster), 'serving');
+    isSo(
+      statusReport({ view, nodes, refused: [], strangers: [], evictions: [] }, cluster),
+      'serving',
+    );
   t.equal(isServing([]), false);
   t.equal(isServing([heard]), true);
 });

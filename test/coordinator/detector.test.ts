@@ -1,7 +1,7 @@
 import t from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
 import { promiseMs } from '../../src/base/timing.js';
-import { detect } from '../../src/coordinator/detector/detector.js';
+import { detect, factsOf } from '../../src/coordinator/detector/detector.js';
 import { stuckMsMax } from '../../src/coordinator/detector/limits.js';
 import {
   doubtUnheard,
@@ -10,7 +10,7 @@ import {
   leads,
   onHeartbeat,
 } from '../../src/coordinator/detector/state.js';
-import { nodesHeard, whyNotFed, whyNotRecovered } from '../../src/coordinator/detector/status.js';
+import { nodesHeard, whyNotRecovered, whyWaits } from '../../src/coordinator/detector/status.js';
 import { membersMax } from '../../src/coordinator/registry/member-name.js';
 import type { RegistryState } from '../../src/coordinator/registry/registry-state.js';
 import {
@@ -18,10 +18,18 @@ import {
   type Member,
   MemberState,
   type NodeHeartbeat,
-  NodeVitals,
 } from '../../src/gen/keychaindb/v1/coordinator.js';
 import type { ProbeAnswer } from '../../src/rpc/streams/probe.js';
-import { leader, member, registry, say, serving, timing, waiting } from '../support/detector.js';
+import {
+  evicted,
+  leader,
+  member,
+  registry,
+  say,
+  serving,
+  timing,
+  waiting,
+} from '../support/detector.js';
 import { beatOf } from '../support/heartbeats.js';
 
 const { detectionMs } = timing;
@@ -166,7 +174,7 @@ t.test('a process that returns while no serving node is heard keeps its claim', 
       [beatOf('a', { incarnation: 2 }), agoA],
       [beatOf('b'), agoB],
     ]);
-    const found = detect(chain, detector, timing, 100_000)?.command;
+    const found = detect(factsOf(chain, detector, timing, 100_000))?.command;
     return found?.$case === 'register' ? found.value.keepsPlace : undefined;
   };
   const wait = 2 * timing.heartbeatMs;
@@ -181,7 +189,7 @@ t.test('only the last one heard is no reason to take it out', async (t) => {
     [beatOf('b'), 0],
     [beatOf('a'), detectionMs + 1],
   ]);
-  t.equal(look(), '');
+  t.equal(look(), 'evict b at 5', 'a stays, and b waits for it outside the chain');
 });
 
 t.test('a new leader waits one heartbeat, then knows what it heard as a follower', async (t) => {
@@ -199,7 +207,7 @@ t.test('a new leader waits one heartbeat, then knows what it heard as a follower
 t.test('a coordinator that has just started gives everybody the full time', async (t) => {
   const detector = emptyDetector(100_000);
   onHeartbeat(detector, beatOf('a'), 100_000 + detectionMs - 1);
-  t.equal(say(detect(chain, detector, timing, 100_000 + detectionMs - 1)), '');
+  t.equal(say(detect(factsOf(chain, detector, timing, 100_000 + detectionMs - 1))), '');
 });
 
 t.test('a heartbeat of an older process counts for nothing', async (t) => {
@@ -245,9 +253,9 @@ t.test('of the survivors the longest log goes on, after a moment (R10)', async (
     onHeartbeat(detector, beatOf('b', { incarnation: 2, last: { generation: 4, index: 8 } }), now);
   };
   hear(100_000);
-  t.equal(say(detect(dead, detector, timing, 100_000)), '', 'a third one may come');
+  t.equal(say(detect(factsOf(dead, detector, timing, 100_000))), '', 'a third one may come');
   hear(100_000 + detectionMs);
-  t.equal(say(detect(dead, detector, timing, 100_000 + detectionMs)), 'reinstate b at 5');
+  t.equal(say(detect(factsOf(dead, detector, timing, 100_000 + detectionMs))), 'reinstate b at 5');
 });
 
 t.test(
@@ -496,7 +504,7 @@ t.test(
       others = [waiting('c'), waiting('a', 2)],
     ) => {
       const state = registry([serving('a'), serving('b')], others);
-      return whyNotRecovered(state, leader(state, beats).detector, timing, 100_000, id);
+      return whyNotRecovered(factsOf(state, leader(state, beats).detector, timing, 100_000), id);
     };
     const silent = [beatOf('b'), detectionMs + 1] as const;
     t.equal(why([silent, [beatOf('c'), 0]]), '');
@@ -567,40 +575,12 @@ t.test(
         state,
         [...members, 'f'].map((id) => [beatOf(id), 0] as const),
       );
-      detector.flaps.set('f', {
-        times: 3,
-        at: 100_000 - ago,
-        servingSince: undefined,
-        mayStartOver: false,
-      });
+      for (let i = 0; i < 3; i += 1) evicted(detector, 'f', 'silent', 100_000 - ago);
       return looks();
     };
     t.equal(look(['a', 'b'], 1_999), '');
     t.equal(look(['a', 'b'], 2_000), 'startSync f at 5');
     t.equal(look(['a'], 0), 'startSync f at 5', 'a chain of one needs another');
-  },
-);
-
-t.test(
-  'it is also held back beside a chain of one, if the data cannot fit on its disk',
-  async (t) => {
-    const look = (diskFreeBytes: number, ago: number) => {
-      const vitals = { ...NodeVitals.decode(noBytes), diskFreeBytes };
-      const { detector, look: looks } = leader(registry([serving('a')], [waiting('f')]), [
-        [beatOf('a', { vitals: { ...vitals, dataBytes: 1_000 } }), 0],
-        [beatOf('f', { vitals: { ...vitals, dataBytes: 100 } }), 0],
-      ]);
-      detector.flaps.set('f', {
-        times: 3,
-        at: 100_000 - ago,
-        servingSince: undefined,
-        mayStartOver: false,
-      });
-      return looks();
-    };
-    t.equal(look(899, 1_999), '');
-    t.equal(look(899, 2_000), 'startSync f at 5');
-    t.equal(look(900, 0), 'startSync f at 5');
   },
 );
 
@@ -662,7 +642,7 @@ t.test('a node that stood still and misses everybody when it wakes takes nobody 
   const look = (at: number, a: string[], b: string[]): string => {
     onHeartbeat(detector, beatOf('a', { silentPeers: a }), at);
     onHeartbeat(detector, beatOf('b', { silentPeers: b }), at);
-    return say(detect(pair, detector, timing, at));
+    return say(detect(factsOf(pair, detector, timing, at)));
   };
   look(10_000, ['b'], []);
   const woken = 10_000 + detectionMs;
@@ -699,7 +679,7 @@ t.test('why a member waits is told', async (t) => {
     beats: readonly (readonly [NodeHeartbeat, number])[],
   ): string => {
     const now = 100_000;
-    return whyNotFed(state, leader(state, beats, now).detector, timing, now, waiting('d'));
+    return whyWaits(waiting('d'), factsOf(state, leader(state, beats, now).detector, timing, now));
   };
   const served = registry([serving('a')], [waiting('d')]);
   const d = [beatOf('d'), 0] as const;
@@ -714,14 +694,14 @@ t.test('why a member waits is told', async (t) => {
     /before the chain was recovered/,
   );
   const busy = registry([serving('a'), member('c', MemberState.SYNCING)], [waiting('d')]);
-  t.equal(why(busy, [[beatOf('a'), 0], d]), 'c catches up first');
+  t.equal(why(busy, [[beatOf('a'), 0], d]), 'c joins first');
   const part = beatOf('d', { incomplete: true });
   t.match(
     why(served, [
       [beatOf('a'), 0],
       [part, 0],
     ]),
-    /part of a snapshot/,
+    /catches up first/,
   );
   t.equal(why(registry([], [waiting('d')]), [d]), '');
 });

@@ -115,8 +115,9 @@ t.test(
     );
     t.equal(decide('b c~sync', { b, c: proving }), 'startJoin c');
     t.equal(decide('a b c~sync|d', { b, c: proving }), 'evict c', 'it keeps no other node out');
-    t.equal(decide('a b|c', { c: links('a', SILENT) }), 'startSync c', 'it follows meanwhile');
-    t.equal(decide('a b|c', { c: links('b', SILENT) }), '', 'unless it is cut off from the tail');
+    t.equal(decide('a b|c', { c: links('a', SILENT) }), '', 'it follows from outside meanwhile');
+    t.equal(decide('a b|c', { c: proving }), '');
+    t.equal(decide('b|c', { c: proving }), 'startSync c');
   },
 );
 

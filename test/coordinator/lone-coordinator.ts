@@ -101,6 +101,7 @@ function followerOf(registry: RegistryMachine, applied: number) {
     },
     appliedEntry: { at: { generation: 1, index: 0 }, time: 0, group },
     heard: [],
+    answering: [],
     propose: async (payload) => {
       await new Promise<void>((resolve) => {
         waiting.push(resolve);

@@ -1,16 +1,20 @@
 import t from 'tap';
 import { recordLevelKnown } from '../../src/base/record-level.js';
-import { copiesToKeep } from '../../src/coordinator/detector/limits.js';
+import { factsOf } from '../../src/coordinator/detector/detector.js';
+import { copiesToKeep, openingMsMax } from '../../src/coordinator/detector/limits.js';
+import { whyTooFewCopies } from '../../src/coordinator/detector/removal.js';
 import { awaitsServers, noteServers } from '../../src/coordinator/detector/servers.js';
 import { emptyDetector } from '../../src/coordinator/detector/state.js';
+import { whyNotRecovered, whyWaits } from '../../src/coordinator/detector/status.js';
 import { assertView } from '../../src/coordinator/registry/invariants.js';
 import { decide } from '../../src/coordinator/registry/registry.js';
 import { evolve } from '../../src/coordinator/registry/registry-state.js';
 import type { ChangeView, RegistryCommand } from '../../src/gen/keychaindb/v1/coordinator.js';
-import { servingOf, sparesOf } from '../../src/model/view.js';
-import { leader, timing } from '../support/detector.js';
+import { MemberState, type NodeHeartbeat } from '../../src/gen/keychaindb/v1/coordinator.js';
+import { followersOf, servingOf } from '../../src/model/view.js';
+import { evicted, leader, timing } from '../support/detector.js';
 import { beatOf } from '../support/heartbeats.js';
-import { registryOf, storeOf, view } from '../support/views.js';
+import { memberOf, registryOf, storeOf, view } from '../support/views.js';
 
 /* C1, C4 and C5 at the coordinators. */
 
@@ -20,8 +24,8 @@ const anyView = { expectedEpoch: 0 };
 class Chain {
   state;
 
-  constructor(members: string, others = '', ofServers = true) {
-    this.state = registryOf({ ...view(1, members, others), records });
+  constructor(members: string, others = '', ofServers = true, level = records) {
+    this.state = registryOf({ ...view(1, members, others), records: level });
     if (ofServers) this.run({ $case: 'noteServers', value: {} });
   }
 
@@ -54,9 +58,9 @@ class Chain {
     return this.change('promote', id);
   }
 
-  restart(id: string, storeId = storeOf(id)): string {
+  restart(id: string, storeId = storeOf(id), keepsPlace = false): string {
     const incarnation = (this.state.incarnations.get(id) ?? 0) + 1;
-    const value = { id, incarnation, storeId, address: `${id}:1`, keepsPlace: false, process: 0 };
+    const value = { id, incarnation, storeId, address: `${id}:1`, keepsPlace, process: 0 };
     return this.run({ $case: 'register', value });
   }
 
@@ -65,11 +69,18 @@ class Chain {
   }
 
   /** A leader that hears these nodes, whose logs end at these indexes. */
-  leader(lasts: Record<string, number>) {
+  leader(lasts: Record<string, number>, more: Record<string, Partial<NodeHeartbeat>> = {}) {
     const beats = Object.entries(lasts).map(([id, index]) => {
       const [last, activeEpoch] = [{ generation: 1, index }, this.state.view.epoch];
       const incarnation = this.state.incarnations.get(id) ?? 0;
-      return [beatOf(id, { incarnation, records, last, watermark: last, activeEpoch }), 0] as const;
+      const own = {
+        incarnation,
+        records: this.state.view.records,
+        last,
+        watermark: last,
+        activeEpoch,
+      };
+      return [beatOf(id, { ...own, ...more[id] }), 0] as const;
     });
     return leader(this.state, beats);
   }
@@ -83,7 +94,7 @@ t.test('the minimum rises with the serving members, up to a majority of the serv
   );
   t.equal(copiesToKeep(chain.state.view), 3, 'slowness and space leave as many');
   t.equal(new Chain('a b', 'c d').join('c'), 'abc 3');
-  t.equal(new Chain('a', 'b s~spare').join('b'), 'ab 1', 'a replica is no member');
+  t.equal(new Chain('a', 'b s~spare t~spare').join('b'), 'ab 2', 'a replica is no member');
   t.equal(new Chain('', 'a b c').change('reinstate', 'a'), 'a 2', 'a new chain has it at once');
 });
 
@@ -126,7 +137,6 @@ t.test('the members of the last full view stay eligible until the next one', asy
 t.test('each command that lowers the minimum ends the eligibility of absent stores', async (t) => {
   const commands: readonly (readonly [RegistryCommand['command'], string])[] = [
     [{ $case: 'setMinCopies', value: { count: 1, ...anyView } }, 'a 1'],
-    [{ $case: 'removeMember', value: { id: 'c', ...anyView } }, 'a 1'],
     [{ $case: 'recoverChain', value: { id: 'c', lostIds: ['a'], ...anyView } }, 'c 1'],
   ];
   for (const [command, result] of commands) {
@@ -154,44 +164,135 @@ t.test('a short view admits a drained node', async (t) => {
 });
 
 t.test(
-  'an eligible spare does not follow as a replica, which would cut its staged entries',
+  'every waiting node follows, but in an older view only a spare that is not eligible',
   async (t) => {
     const chain = new Chain('a s~spare', 'b c');
     chain.restart('s');
-    t.same(sparesOf(chain.state.view), []);
+    const ids = (level: number) =>
+      followersOf({ ...chain.state.view, records: level }).map(({ id }) => id);
+    t.same([ids(records), ids(3)], [['b', 'c', 's'], []]);
     chain.join('b');
-    t.match(sparesOf(chain.state.view), [{ id: 's' }]);
+    t.same([ids(records), ids(3)], [['c', 's'], ['s']]);
+    chain.run({ $case: 'drainMember', value: { id: 'c', ...anyView } });
+    t.same(ids(records), ['s']);
+  },
+);
+
+t.test(
+  'a new server raises the minimum when it has served, and two servers need both',
+  async (t) => {
+    const chain = new Chain('a b c');
+    const add = { id: 'd', address: 'd:1', spare: false, ...anyView };
+    t.equal(chain.run({ $case: 'addMember', value: add }), 'abc 2');
+    t.equal(chain.restart('d'), 'abc 2');
+    t.equal(chain.restart('d'), 'abc 2', 'also after a restart during its copy');
+    t.equal(chain.join('d'), 'abcd 3');
+    t.equal(chain.restart('d'), 'abc 3');
+    const two = new Chain('a b');
+    t.equal(two.restart('b'), 'a 2 b');
+    const older = new Chain('a b', '', true, 3);
+    t.equal(older.restart('b'), 'a 1', 'a log of 0.5.0 is replayed as it was decided');
   },
 );
 
 t.test('an eligible store goes on if the serving one is silent, or cannot feed it', async (t) => {
   const chain = new Chain('a b', 'c');
   chain.restart('b');
-  const alone = chain.leader({ b: 5, c: 9 });
+  const alone = chain.leader({ b: 5, c: 4 });
   alone.detector.survivorSince = 0;
   t.match(alone.look(), 'reinstate b');
-  const { detector, look } = chain.leader({ a: 5, b: 5 });
-  t.match(look(), 'startSync b');
-  detector.failedJoins.set('b', 2);
-  t.match(look(), 'reinstate b');
+  const afterFailure = (lasts: Record<string, number>, source = '') => {
+    const { detector, look } = chain.leader(lasts, { c: { replica: { current: false, source } } });
+    t.match(look(), 'startSync b');
+    evicted(detector, 'b', 'late-join', 99_000, MemberState.JOINING);
+    return look();
+  };
+  t.match(afterFailure({ a: 5, b: 5 }), 'reinstate b');
+  t.match(afterFailure({ a: 5, b: 5, c: 5 }), 'startSync c', 'another one tries first');
+  t.match(afterFailure({ a: 5, b: 5, c: 1 }), 'reinstate b');
+  t.match(afterFailure({ a: 5, b: 5, c: 1 }, 'a'), 'startSync b', 'a feeds c, so a works');
 });
 
-t.test(
-  'the node with the least lag joins first, and displaces one that is far behind',
-  async (t) => {
-    const chain = new Chain('a b', 'c');
-    chain.restart('b');
-    t.match(chain.leader({ a: 900, b: 900, c: 3 }).look(), 'startSync b');
-    chain.change('startSync', 'c');
-    t.equal(chain.leader({ a: 900, b: 100, c: 3 }).look(), '');
-    const { detector, look } = chain.leader({ a: 900, b: 900, c: 3 });
-    t.match(look(), 'evict c');
-    detector.failedJoins.set('b', 1);
-    t.equal(look(), '', 'but only once');
-  },
-);
+t.test('only a node that is current gets the place', async (t) => {
+  const chain = new Chain('a b', 'c');
+  chain.restart('b');
+  t.match(chain.leader({ a: 900, b: 900, c: 3 }).look(), 'startSync b');
+  t.equal(chain.leader({ a: 900, c: 3 }).look(), '');
+  const older = new Chain('a b', 'c', true, 3);
+  t.match(older.leader({ a: 900, b: 900, c: 3 }).look(), 'startSync c', 'it can copy nowhere else');
+  older.change('startSync', 'c');
+  older.restart('b');
+  t.match(older.leader({ a: 900, b: 900, c: 3 }).look(), 'evict c', 'and gives way');
+});
 
-t.test('three servers get the minimum when all of them obey it', async (t) => {
+/** All three have lost power, and `a` was reinstated before the others were back. */
+function afterPowerCut(): Chain {
+  const chain = new Chain('a b c');
+  chain.restart('a', storeOf('a'), true);
+  t.equal(chain.change('reinstate', 'a'), 'a 2 bc');
+  return chain;
+}
+
+t.test('the longest log wins against a reinstated store', async (t) => {
+  const chain = afterPowerCut();
+  for (const id of 'bc') chain.restart(id);
+  const staged = { watermark: { generation: 1, index: 5 } };
+  const look = (lasts: Record<string, number>) =>
+    chain.leader(lasts, { b: staged, c: staged }).look();
+  t.match(look({ a: 5, b: 6, c: 7 }), 'reinstate c', 'although only its watermark is stored late');
+  t.match(look({ a: 7, b: 7, c: 7 }), 'startSync b');
+  const { detector, look: again } = chain.leader({ a: 5, b: 6 }, { b: staged });
+  evicted(detector, 'b', 'blocked', 99_900);
+  t.equal(again(), '', 'one that has just blocked the chain waits, and cuts nothing');
+  const running = new Chain('a b', 'c');
+  running.restart('a');
+  t.match(
+    running.leader({ a: 6, b: 5 }, { a: staged }).look(),
+    'startSync a',
+    'b has forgotten nothing',
+  );
+});
+
+t.test('no view gets full on a store that lacks what another one has committed', async (t) => {
+  const chain = new Chain('a b', 'c');
+  chain.restart('a', storeOf('a'), true);
+  const alone = chain.leader({ a: 5, c: 6 });
+  alone.detector.survivorSince = 0;
+  t.equal(alone.look(), '');
+  chain.change('reinstate', 'a');
+  const { detector, look } = chain.leader({ a: 5, c: 6 });
+  t.equal(look(), '');
+  const facts = factsOf(chain.state, detector, timing, 100_000);
+  t.match(whyWaits(memberOf('c', MemberState.WAITING), facts), /a is an older copy.*Start b/);
+  t.equal(whyNotRecovered(facts, 'c'), '');
+});
+
+t.test('the chain waits for a survivor whose server is opening its store', async (t) => {
+  const chain = new Chain('a b', 'c');
+  chain.restart('a', storeOf('a'), true);
+  const { detector, look } = chain.leader({ a: 5, c: 1 });
+  [detector.survivorSince, detector.answering] = [100_000 - openingMsMax + 1, ['b:1']];
+  t.equal(look(), '');
+  detector.survivorSince -= 1;
+  t.match(look(), 'reinstate a', 'but not for ever');
+});
+
+t.test('an operator gives up no store unless the minimum remains, heard and intact', async (t) => {
+  const chain = new Chain('a b c');
+  const drain = { $case: 'drainMember', value: { id: 'c', ...anyView } } as const;
+  const next = decide(chain.state, { command: drain }).events[0]?.view ?? chain.state.view;
+  const why = (lasts: Record<string, number>, more = {}) => {
+    const facts = factsOf(chain.state, chain.leader(lasts, more).detector, timing, 100_000);
+    return whyTooFewCopies(facts, next, { acceptsDamage: false });
+  };
+  const [all, damaged] = [{ a: 1, b: 1, c: 1 }, { damage: 'record' }];
+  t.equal(why(all), '');
+  t.match(why({ a: 1, c: 1 }), /too few serving members are heard.*bring one of b back/);
+  t.match(why(all, { b: damaged }), /the stores of b are damaged/);
+  t.equal(why(all, { b: damaged, c: damaged }), '', 'c is no better');
+});
+
+t.test('servers get the minimum when all of them obey it', async (t) => {
   const known = (nodes: string, level = records) => ({
     registry: registryOf({ ...view(1, '', nodes), records: level }),
     coordinators: [...'abc'].map((id) => ({ id, address: `${id}:1` })),
@@ -199,7 +300,9 @@ t.test('three servers get the minimum when all of them obey it', async (t) => {
   });
   t.equal(noteServers(known('a b c'))?.command?.$case, 'noteServers');
   t.equal(noteServers(known('a b c', 2)), undefined);
-  t.equal(noteServers(known('a b x')), undefined);
+  t.equal(noteServers(known('a b x', 3)), undefined);
+  t.equal(noteServers(known('a b x'))?.command?.$case, 'noteServers');
+  t.equal(noteServers(known('a x y')), undefined);
   const waits = (nodes: string, now: number) =>
     awaitsServers(known(nodes), emptyDetector(0), timing, now);
   t.same([waits('a b', 1_000), waits('a b', 60_000), waits('x y', 1_000)], [true, false, false]);

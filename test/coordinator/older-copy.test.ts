@@ -1,9 +1,9 @@
 import t from 'tap';
-import { detect } from '../../src/coordinator/detector/detector.js';
+import { detect, factsOf } from '../../src/coordinator/detector/detector.js';
 import { noteEveryMs } from '../../src/coordinator/detector/limits.js';
 import { hearProgress, noteProgress } from '../../src/coordinator/detector/older-copy.js';
 import { emptyDetector, onHeartbeat } from '../../src/coordinator/detector/state.js';
-import { whyNotFed, whyNotRecovered } from '../../src/coordinator/detector/status.js';
+import { whyNotRecovered, whyWaits } from '../../src/coordinator/detector/status.js';
 import { decide } from '../../src/coordinator/registry/registry.js';
 import {
   decodeRegistry,
@@ -37,12 +37,12 @@ function firstBack(back: Partial<NodeHeartbeat>, state: RegistryState = chain) {
   const dead = deadOf(state);
   onHeartbeat(detector, beatOf('a', { incarnation: 2, process: 2, servedEpoch: 5, ...back }), now);
   const later = now + timing.detectionMs - 1;
-  detect(dead, detector, timing, now - 1);
+  detect(factsOf(dead, detector, timing, now - 1));
   detector.survivorSince = now - timing.detectionMs;
   return {
-    does: say(detect(dead, detector, timing, later)),
-    says: whyNotFed(dead, detector, timing, later, waiting('a', 2)),
-    mayRecover: whyNotRecovered(dead, detector, timing, later, 'a') === '',
+    does: say(detect(factsOf(dead, detector, timing, later))),
+    says: whyWaits(waiting('a', 2), factsOf(dead, detector, timing, later)),
+    mayRecover: whyNotRecovered(factsOf(dead, detector, timing, later), 'a') === '',
   };
 }
 
@@ -68,7 +68,7 @@ t.test('entries of an older epoch do not stand for committed ones', async (t) =>
   detector.survivorSince = 0;
   const back = beatOf('a', { incarnation: 2, process: 2, last: entry(12, 3), servedEpoch: 5 });
   onHeartbeat(detector, back, now);
-  t.equal(say(detect(dead, detector, timing, now)), '');
+  t.equal(say(detect(factsOf(dead, detector, timing, now))), '');
 });
 
 t.test('a store that has not served since an earlier epoch is an older copy', async (t) => {
@@ -125,7 +125,7 @@ t.test('coordinators that have restarted know it from the registry', async (t) =
   detector.survivorSince = 0;
   onHeartbeat(detector, back, now);
   const dead = deadOf(restored);
-  t.equal(say(detect(dead, detector, timing, now)), '');
+  t.equal(say(detect(factsOf(dead, detector, timing, now))), '');
 });
 
 t.test(

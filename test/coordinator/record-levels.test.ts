@@ -1,5 +1,6 @@
 import t from 'tap';
 import { recordLevelKnown } from '../../src/base/record-level.js';
+import { factsOf } from '../../src/coordinator/detector/detector.js';
 import { prepareAgainMs } from '../../src/coordinator/detector/limits.js';
 import {
   dueLevel,
@@ -7,7 +8,7 @@ import {
   levelAnswered,
 } from '../../src/coordinator/detector/record-level.js';
 import { emptyDetector, onHeartbeat } from '../../src/coordinator/detector/state.js';
-import { whyNotFed } from '../../src/coordinator/detector/status.js';
+import { whyWaits } from '../../src/coordinator/detector/status.js';
 import { decide } from '../../src/coordinator/registry/registry.js';
 import { evolve } from '../../src/coordinator/registry/registry-state.js';
 import type { RegistryCommand } from '../../src/gen/keychaindb/v1/coordinator.js';
@@ -98,7 +99,10 @@ t.test('a node with an older program is not given records that it would misread'
   t.equal(leader(raised, beats(1)).look(), 'startSync c at 5');
   const { look, detector } = leader(raised, beats(0));
   t.equal(look(), '');
-  t.match(whyNotFed(raised, detector, timing, now, waiting('c')), /^its program is older than /);
+  t.match(
+    whyWaits(waiting('c'), factsOf(raised, detector, timing, now)),
+    /^its program is older than /,
+  );
   const dead = registry([serving('a')], [waiting('a', 2)]);
   const alone = { ...dead, view: { ...dead.view, records: 1 } };
   const back = (records: number) =>

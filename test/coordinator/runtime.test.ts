@@ -53,7 +53,10 @@ t.test('the last intact copy is not taken out beside a damaged member', async (t
   hear('b');
   for (const verb of ['removeMember', 'drainMember'] as const) {
     const taken = coordinator.operator[verb]({ id: 'b', expectedEpoch: 0 }, 5_000);
-    await t.rejects(taken, { reason: 'LAST_SERVING', message: /b may have the last intact copy/ });
+    await t.rejects(taken, {
+      reason: 'LAST_SERVING',
+      message: /b may have one of the last intact copies/,
+    });
   }
   hear('b', { damage: 'another record' });
   await coordinator.operator.removeMember({ id: 'b', expectedEpoch: 0 }, 5_000);

@@ -1,7 +1,7 @@
 import t from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
 import type { Timing } from '../../src/base/timing.js';
-import { detect } from '../../src/coordinator/detector/detector.js';
+import { detect, factsOf } from '../../src/coordinator/detector/detector.js';
 import { emptyDetector, onHeartbeat, patientTiming } from '../../src/coordinator/detector/state.js';
 import {
   MemberState,
@@ -45,7 +45,9 @@ class Leader {
         onHeartbeat(this.detector, this.#beat(id, sick), this.now);
       }
       this.detector.slow.judge(this.view, this.detector.heard, this.#timing, this.now);
-      const command = say(detect(registryOf(this.view), this.detector, this.#timing, this.now));
+      const command = say(
+        detect(factsOf(registryOf(this.view), this.detector, this.#timing, this.now)),
+      );
       const after = Math.ceil((this.now - from) / 1_000);
       if (command !== '') return command.replace('at 5', `after ${after} s`);
     }
@@ -78,9 +80,13 @@ t.test('a member that is much slower than its peers is named, and then evicted',
   for (const [cause, b] of cases) {
     const leader = new Leader('a b c');
     t.equal(leader.run(2, { b }), '');
-    t.equal(leader.detector.slow.findingOf('b'), undefined);
+    t.equal(leader.detector.slow.findingOf('b', leader.now), undefined);
     t.equal(leader.run(1, { b }), '');
-    t.has(leader.detector.slow.findingOf('b'), { cause, othersMs: 3, probationSeconds: 0 });
+    t.has(leader.detector.slow.findingOf('b', leader.now), {
+      cause,
+      othersMs: 3,
+      probationSeconds: 0,
+    });
     t.equal(leader.run(20, { b }), 'evict b after 5 s', cause);
   }
 });
@@ -129,7 +135,7 @@ t.test('peaks of its peers delay the eviction of a slow disk, but do not prevent
 t.test('of two members, and with --slow-member-ms 0, a slow one is only named', async (t) => {
   for (const leader of [new Leader('a b'), new Leader('a b c', '', { slowMemberMs: 0 })]) {
     t.equal(leader.run(30, { b: slowDisk }), '');
-    t.has(leader.detector.slow.findingOf('b'), { cause: 'disk', delayMs: 500 });
+    t.has(leader.detector.slow.findingOf('b', leader.now), { cause: 'disk', delayMs: 500 });
   }
 });
 
@@ -141,19 +147,15 @@ function afterEviction(members: string, others = ''): Leader {
   return leader;
 }
 
-t.test('an evicted member is fed at once, and joins after 30 good seconds in a row', async (t) => {
-  t.equal(afterEviction('a b', 'c').run(1, { c: slowDisk }), 'startSync c after 1 s');
-  const leader = afterEviction('a b c~sync');
+t.test('an evicted member joins after 30 good seconds in a row', async (t) => {
+  const leader = afterEviction('a b', 'c');
   t.equal(leader.run(100, { c: slowDisk }) + leader.run(25) + leader.run(1, { c: slowDisk }), '');
-  t.equal(leader.run(60), 'startJoin c after 30 s');
-});
-
-t.test('a member that stalls is not even fed', async (t) => {
-  const leader = afterEviction('a b c~sync');
-  leader.run(1, { c: hung });
-  leader.view = view(5, 'a b', 'c');
-  t.equal(leader.run(30, { c: hung }), '');
-  t.equal(leader.run(30), 'startSync c after 10 s');
+  t.equal(leader.run(60), 'startSync c after 30 s');
+  t.equal(
+    afterEviction('a b c~sync').run(30, { c: slowDisk }),
+    '',
+    'nor does it go on if it is fed',
+  );
 });
 
 t.test('probation yields to a short chain, to another member, and to an operator', async (t) => {
@@ -221,7 +223,7 @@ t.test('a serving member whose slow disk falls idle is named for half a minute',
   const leader = new Leader('a b c');
   const idle = { b: { syncIsRecent: false } };
   t.equal(leader.run(4, { b: slowDisk }) + leader.run(25, idle), '');
-  t.has(leader.detector.slow.findingOf('b'), { cause: 'disk' });
+  t.has(leader.detector.slow.findingOf('b', leader.now), { cause: 'disk' });
   leader.run(7, idle);
-  t.equal(leader.detector.slow.findingOf('b'), undefined);
+  t.equal(leader.detector.slow.findingOf('b', leader.now), undefined);
 });

@@ -1,10 +1,9 @@
 import t from 'tap';
-import { detect } from '../../src/coordinator/detector/detector.js';
-import { type Flaps, noteView } from '../../src/coordinator/detector/flapping.js';
-import { onHeartbeat } from '../../src/coordinator/detector/state.js';
+import { detect, factsOf } from '../../src/coordinator/detector/detector.js';
+import { emptyDetector, onHeartbeat } from '../../src/coordinator/detector/state.js';
 import { decide } from '../../src/coordinator/registry/registry.js';
 import { MemberState, type NodeHeartbeat } from '../../src/gen/keychaindb/v1/coordinator.js';
-import { leader, say, timing } from '../support/detector.js';
+import { evicted, leader, say, timing } from '../support/detector.js';
 import { beatOf } from '../support/heartbeats.js';
 import { memberOf, registryOf, view } from '../support/views.js';
 
@@ -22,7 +21,12 @@ function leaderOf(length: number, members: string, others: string, facts: Facts 
   const registry = registryOf({ ...view(5, members, others), length });
   const beats = [...registry.view.members, ...registry.view.others].map(({ id, storeId }) => {
     const replica = { current: !behind.includes(id), source: 'a' };
-    return [beatOf(id, { replica, storeId }), silent.includes(id) ? silentMs : 0] as const;
+    const last = { generation: 1, index: behind.includes(id) ? 0 : 1 };
+    const watermark = last;
+    return [
+      beatOf(id, { replica, storeId, last, watermark }),
+      silent.includes(id) ? silentMs : 0,
+    ] as const;
   });
   return { registry, ...leader(registry, [...beats, ...more.map((beat) => [beat, 0] as const)]) };
 }
@@ -42,10 +46,9 @@ t.test('a spare makes room when the chain is too long; a full member never does'
   t.equal(look(0, 'a b s~spare c', ''), '', 'no length is set');
   t.equal(look(2, 'a b c', ''), '');
   t.equal(look(3, 'a@x s~spare@x b@y u~spare@z', ''), 'evict s at 5', 'the zone of u is needed');
-  const flaps: Flaps = new Map();
-  const before = { ...view(5, 'a b s~spare c'), length: 3 };
-  noteView(flaps, before, { ...view(6, 'a b c', 's~spare'), length: 3 }, () => 1, 0);
-  t.equal(flaps.size, 0, 'and is not held back for that');
+  const detector = emptyDetector(0);
+  evicted(detector, 's', 'surplus', 0);
+  t.equal(detector.losses.heldMs('s', 0), 0, 'and is not held back for that');
 });
 
 t.test('a spare changes places with one in a zone that the chain lacks', async (t) => {
@@ -56,7 +59,8 @@ t.test('a spare changes places with one in a zone that the chain lacks', async (
 });
 
 t.test('a current spare does not wait for the state transfer of a member', async (t) => {
-  t.equal(look(3, 'a b', 'c s~spare'), 'startSync s at 5');
+  t.equal(look(3, 'a b', 'c s~spare', { behind: 'c' }), 'startSync s at 5');
+  t.equal(look(3, 'a b', 'c s~spare'), 'startSync c at 5');
   t.equal(look(3, 'a b', 'c s~spare', { behind: 's' }), 'startSync c at 5');
   t.equal(look(3, 'a b c~sync', 's~spare', { behind: 'c' }), 'evict c at 5');
   t.equal(look(3, 'a b c~sync', 's~spare'), '', 'c is nearly there');
@@ -67,7 +71,7 @@ t.test('a node that joins a full chain becomes a spare', async (t) => {
   const added = (length: number, others: string, spare?: boolean) => {
     const more = [beatOf('n', { join: true, spare })];
     const { registry, detector } = leaderOf(length, 'a b', others, { more, silent: 'c' });
-    return detect(registry, detector, timing, 100_000)?.command;
+    return detect(factsOf(registry, detector, timing, 100_000))?.command;
   };
   t.match(added(2, ''), { $case: 'addMember', value: { id: 'n', spare: true } });
   t.match(added(3, 'c'), { value: { spare: true } }, 'c is down, and keeps its claim');
@@ -93,7 +97,7 @@ t.test('a spare is no survivor, and enters the chain by JOINING', async (t) => {
 t.test('a member that nobody can feed goes back to waiting, for `chain recover`', async (t) => {
   t.equal(look(0, 'a b~sync', '', { silent: 'a' }), 'evict b at 5');
   t.equal(look(0, 'a b~join', '', { silent: 'a' }), 'evict b at 5');
-  t.equal(look(0, 'a b~sync', '', { silent: 'a', silentMs: 2 * detectionMs }), '');
+  t.equal(look(0, 'a b~sync', '', { silent: 'a', silentMs: detectionMs - 1 }), '');
   const empty = beatOf('a', { incarnation: 2, storeId: new Uint8Array(16) });
   const { detector } = leaderOf(0, 'a b~sync', '', { silent: 'a' });
   for (const at of [100_000 - 4 * detectionMs, 100_000]) onHeartbeat(detector, empty, at);
@@ -102,7 +106,7 @@ t.test('a member that nobody can feed goes back to waiting, for `chain recover`'
     others: [memberOf('a', MemberState.WAITING, { incarnation: 2, storeId: empty.storeId })],
   });
   t.equal(
-    say(detect(registry, detector, timing, 100_000)),
+    say(detect(factsOf(registry, detector, timing, 100_000))),
     'evict b at 5',
     'a is back without its store',
   );

@@ -328,7 +328,11 @@ t.test('§5.3, figure 7: logs that lack, or have too much, become the leader’s
   const group = new Group(7);
   for (const [at, terms] of logs.entries()) group.members[at]?.fill(terms);
   const m1 = group.member('m1');
-  for (const { state } of group.members) state.heardLeaderAt = Number.NEGATIVE_INFINITY;
+  for (const { state } of group.members) {
+    state.heardLeaderAt = Number.NEGATIVE_INFINITY;
+    // After a restart, m1 would give way to the longer logs.
+    state.hasKnownLeader = true;
+  }
   m1.state.electionAt = 0;
   for (const other of group.members.slice(1)) other.state.electionAt = 10_000;
   group.pass(6 * electionMs);

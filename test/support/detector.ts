@@ -1,6 +1,10 @@
 import { type Timing, timingDefault } from '../../src/base/timing.js';
-import { detect } from '../../src/coordinator/detector/detector.js';
-import { emptyDetector, onHeartbeat } from '../../src/coordinator/detector/state.js';
+import { detect, factsOf } from '../../src/coordinator/detector/detector.js';
+import {
+  type DetectorState,
+  emptyDetector,
+  onHeartbeat,
+} from '../../src/coordinator/detector/state.js';
 import type { RegistryState } from '../../src/coordinator/registry/registry-state.js';
 import {
   type Member,
@@ -34,7 +38,7 @@ export function leader(
 ) {
   const detector = emptyDetector(0);
   for (const [heard, ago] of beats) onHeartbeat(detector, heard, now - ago);
-  return { detector, look: (at = now) => say(detect(state, detector, timing, at)) };
+  return { detector, look: (at = now) => say(detect(factsOf(state, detector, timing, at))) };
 }
 
 /** The command in short. */
@@ -46,4 +50,22 @@ export function say(command: ReturnType<typeof detect>): string {
   }
   const { change, expectedEpoch } = what.value;
   return `${change?.$case} ${change?.value.id} at ${expectedEpoch}`;
+}
+
+/** The leader has applied the eviction of a member that was in this state. */
+export function evicted(
+  { losses }: DetectorState,
+  id: string,
+  cause: string,
+  now: number,
+  state: MemberState = MemberState.SERVING,
+): void {
+  const [before, after] = [viewOf(4, [member(id, state)]), viewOf(5, [], [id])];
+  const eviction = { id, cause, evidence: '', epoch: 5, at: now };
+  losses.noteView({ before, after }, [eviction], () => true, now);
+}
+
+/** The cause that the command names. */
+export function causeOf(command: ReturnType<typeof detect>): string | undefined {
+  return command?.command?.$case === 'changeView' ? command.command.value.cause : undefined;
 }

@@ -127,10 +127,11 @@ function coordinatorView(entry: Envelope): EntryView {
       return member(entry, 'register', id, rest);
     }
     case 'changeView': {
-      const { expectedEpoch, change } = command.value;
+      const { expectedEpoch, change, cause, evidence } = command.value;
       if (change === undefined) throw new Error('a change that this version does not know');
       const { id, incarnation } = change.value;
-      return member(entry, kebab(change.$case), id, { incarnation, expectedEpoch });
+      const why = cause === undefined ? {} : { cause, evidence };
+      return member(entry, kebab(change.$case), id, { ...why, incarnation, expectedEpoch });
     }
     case 'raiseRecords': {
       const { records, expectedEpoch } = command.value;

@@ -90,7 +90,7 @@ function groupProblems(situation: Situation): readonly Problem[] {
     ];
   }
   if (coordinators.length > 2) return [];
-  // A server that joined a full group takes a free vote only when it starts.
+  // Without --cluster, a server that joined a full group takes a free vote only when it starts.
   const voteless = situation.participants.flatMap(({ member, isServer, coordinator }) =>
     isServer && coordinator === undefined && !member.spare && holdsPlace(member) ? member.id : [],
   );

@@ -77,7 +77,9 @@ function copyAdvice(
   }
   const machine =
     reason === 'unreadable' ? 'a machine that has its engine' : `the machine of ${id}`;
-  return persistent('store-quarantined', id, `${copy}. It may hold writes that the cluster lacks`, [
+  // An operator has chosen to give up the writes of a recovery, and nobody those of a store that has diverged.
+  const kind = reason === 'diverged' ? 'store-diverged' : 'store-quarantined';
+  return persistent(kind, id, `${copy}. It may hold writes that the cluster lacks`, [
     step(`read it on ${machine}`, commandLine(['log', 'dump', '--skip-damaged'], [dir])),
     irreversible('if nobody misses any write, delete that directory', ''),
   ]);

@@ -215,6 +215,11 @@ const rows = {
     meaning:
       'The cluster is a [standby of etcd](moving-from-etcd.md), and refuses clients. The message has its lag.',
   },
+  'store-diverged': {
+    severity: 'warning',
+    meaning:
+      'A node has [quarantined](#quarantined-stores) a store that differed from the chain. It may hold acknowledged writes that the cluster lacks.',
+  },
   'store-quarantined': {
     severity: 'advice',
     meaning:

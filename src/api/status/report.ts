@@ -51,6 +51,19 @@ export interface StatusReport {
   readonly problems: readonly Problem[];
   /** Improvements, which do not count against `healthy`. */
   readonly advice: readonly Problem[];
+  /** Of the last hour, oldest first. They do not count against `healthy`. */
+  readonly evictions: readonly EvictionRow[];
+}
+
+export interface EvictionRow {
+  readonly id: string;
+  /** ISO 8601, UTC. */
+  readonly at: string;
+  /** Of the first view without the member. */
+  readonly epoch: string;
+  /** One of the causes in docs/membership.md. */
+  readonly cause: string;
+  readonly evidence: string;
 }
 
 /** uint64 as strings; milliseconds and counts as numbers; `null`: unknown, since the node was not heard. */
@@ -181,6 +194,10 @@ export function statusReport(
     coordinators: cluster.coordinators.map(coordinatorRow),
     problems: [...having('unhealthy'), ...having('warning')],
     advice: having('advice'),
+    evictions: chain.evictions.map(({ id, at, epoch, cause, evidence }) => ({
+      ...{ id, at: timeText(at) ?? '', epoch: String(epoch) },
+      ...{ cause, evidence },
+    })),
   };
 }
 

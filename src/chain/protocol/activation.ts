@@ -1,4 +1,3 @@
-import { equalBytes } from '../../base/bytes.js';
 import { recordLevelKnown } from '../../base/record-level.js';
 import type { PeerMessage } from '../../gen/keychaindb/v1/chain.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
@@ -6,10 +5,11 @@ import {
   countsIn,
   everyoneIn,
   isHead,
+  isSameStart,
   isTail,
   memberOf,
   type Name,
-  sameName,
+  processIn,
   servesIn,
 } from '../../model/view.js';
 import { isDamaged, renewDisputes } from './disputes.js';
@@ -22,7 +22,7 @@ import { keepsSource } from './spares.js';
 import type { NodeIdentity, NodeState } from './state.js';
 import type { Turn } from './turn.js';
 import { dialPredecessor } from './upstream.js';
-import { isSpareIn, syncsFrom } from './views.js';
+import { followsIn, syncsFrom } from './views.js';
 import { commitWhatMay, failCutWrites, takeToken } from './write.js';
 
 /*
@@ -43,10 +43,14 @@ export function onViewPersisted(turn: Turn, view: View, now: number): void {
     remove(turn, why, true);
     return;
   }
-  if (isOfAnotherStore(view, state.self)) {
+  if (isOfAnotherProcess(view, state.self)) {
     // The other process must confirm its own stop, so this one tells the peers nothing.
     turn.emit({ type: 'Removed' });
-    turn.effect({ type: 'stop', wipe: false, why: 'another store has this name and incarnation' });
+    turn.effect({
+      type: 'stop',
+      wipe: false,
+      why: 'another process has this name and incarnation',
+    });
     return;
   }
   if (!takesPartIn(view, state.self)) {
@@ -59,22 +63,20 @@ export function onViewPersisted(turn: Turn, view: View, now: number): void {
   afterReadLeaseChange(turn, now);
 }
 
-/** A spare must know the chain's record level, or it would misread the log. The coordinators admit no such member. */
+/** A follower must know the chain's record level, or it would misread the log. The coordinators admit no such member. */
 function takesPartIn(view: View, self: Name): boolean {
   if (memberOf(view, self) !== undefined) return true;
-  return isSpareIn(view, self) && view.records <= recordLevelKnown;
+  return followsIn(view, self) && view.records <= recordLevelKnown;
 }
 
 /** Is this very process and store a serving member of the view? */
 function isNamedBy(view: View, self: NodeIdentity): boolean {
-  return servesIn(view, self) && !isOfAnotherStore(view, self);
+  return servesIn(view, self) && !isOfAnotherProcess(view, self);
 }
 
-/** Compares store ids: if a store was lost and a clock went back, two processes can have the same incarnation. */
-function isOfAnotherStore(view: View, self: NodeIdentity): boolean {
-  return everyoneIn(view).some(
-    (m) => sameName(m, self) && m.storeId.byteLength > 0 && !equalBytes(m.storeId, self.storeId),
-  );
+function isOfAnotherProcess(view: View, self: NodeIdentity): boolean {
+  const named = processIn(view, self);
+  return named !== undefined && named.storeId.byteLength > 0 && !isSameStart(named, self);
 }
 
 /** R2: a node that is out of the view stops answering under this incarnation for ever, and tells the members. */
@@ -124,7 +126,7 @@ function activate(turn: Turn, view: View, now: number): void {
   const wasCurrent = state.replica.isCurrent;
   const keepsUp = up?.isSpare === false && up.heard && syncsFrom(view, self, up.to);
   if (!keepsUp && !keepsSource(state, view)) closeUp(turn, 'a newer epoch');
-  dropSpares(turn, (name) => !isSpareIn(view, name), 'no spare in this view');
+  dropSpares(turn, (name) => !followsIn(view, name), 'no follower in this view');
   if (down !== undefined && !syncsFrom(view, down.from, self)) closeDown(turn, 'a newer epoch');
   turn.emit({ type: 'Activated', view, now });
   if (wasCurrent && !state.replica.isCurrent) turn.effect({ type: 'releaseReads' });

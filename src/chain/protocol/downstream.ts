@@ -139,27 +139,33 @@ export function feed(turn: Turn, hello: ParkedHello): void {
     const why = 'the successor dialed again';
     turn.effect({ type: 'hangUpFollower', link: state.down.link, why });
   }
-  const { after, isSnapshot } = feedFrom(state, hello.ends);
-  const { link, dial, from } = hello;
+  const { after, isSnapshot } = startOfFeed(state, hello);
+  const { link, dial, from, transferred } = hello;
   assert(
     !isSnapshot || state.active === undefined || !servesIn(state.active, from),
     'what a serving member lacks is in the log',
     { ends: hello.ends, start: state.kept.start.id },
   );
-  const type = hello.isSpare ? 'SpareReconciled' : 'DownReconciled';
-  turn.emit({ type, link, dial, from, after });
-  const first = downMessage(state, link);
+  turn.emit(
+    hello.isSpare
+      ? { type: 'SpareReconciled', link, dial, from, after, isTransfer: isSnapshot }
+      : { type: 'DownReconciled', link, dial, from, after },
+  );
+  const first = { ...downMessage(state, link), ...(isSuspect(state) && { damaged: true }) };
   turn.effect(
     isSnapshot
-      ? {
-          type: 'feedSnapshot',
-          link,
-          dial,
-          first: isSuspect(state) ? { ...first, damaged: true } : first,
-          transferred: hello.transferred,
-        }
+      ? { type: 'feedSnapshot', link, dial, first, transferred }
       : { type: 'feed', link, dial, common: after, first: { ...first, common: after } },
   );
+}
+
+/** A follower outside the chain keeps only the staged entries that are committed here: this node may yet cut the others. */
+export function startOfFeed(
+  state: NodeState,
+  { ends, isSpare }: ParkedHello,
+): ReturnType<typeof feedFrom> {
+  const { index } = state.ledger.watermark;
+  return feedFrom(state, isSpare ? ends.filter((end) => end.index <= index) : ends);
 }
 
 /** The index through which a follower gets the log: a successor gets staged entries, too, and a spare only committed ones (R32). */

@@ -52,7 +52,7 @@ export type NodeEvent = Kinds<{
   UpHeard: { now: number };
   /** A ping: the predecessor sends one at every interval in which it says nothing else. */
   UpBeat: { now: number };
-  UpReconciled: { syncedThrough: EntryId };
+  UpReconciled: { syncedThrough: EntryId; isSourceDamaged: boolean };
   UpSynced: { through: EntryId };
   UpClosed: unknown;
   DownReconciled: Reconciled;
@@ -61,7 +61,7 @@ export type NodeEvent = Kinds<{
   DownHeard: { now: number };
   DownBeat: { now: number };
   DownClosed: unknown;
-  SpareReconciled: Reconciled;
+  SpareReconciled: Reconciled & { isTransfer: boolean };
   SpareAcked: { link: number; synced: EntryId };
   SpareClosed: { link: number };
   /** This replica has everything that was committed at `askedAt` (R33). */

@@ -111,7 +111,15 @@ const rules: Rules<NodeState, Exclude<ChainEvent, { readonly type: 'Committed' }
   PeerStopped: ({ stopped }, { name }) => stopped.add(nameKey(name)),
   UpDialed: (state, { dial, to, isSpare }) => {
     const unheard = { reconciled: false, heard: false, beats: false, syncedThrough: origin };
-    state.up = { dial, to, isSpare, ...unheard, install: undefined, partAt: undefined };
+    state.up = {
+      dial,
+      to,
+      isSpare,
+      ...unheard,
+      isSourceDamaged: false,
+      install: undefined,
+      partAt: undefined,
+    };
     state.nextDial = dial + 1;
     if (isSpare) state.sparing.dials += 1;
   },
@@ -131,7 +139,8 @@ const rules: Rules<NodeState, Exclude<ChainEvent, { readonly type: 'Committed' }
     state.up.partAt = undefined;
     state.upHeardAt = now;
   },
-  UpReconciled: (state, { syncedThrough }) => {
+  UpReconciled: (state, { syncedThrough, isSourceDamaged }) => {
+    upOf(state).isSourceDamaged = isSourceDamaged;
     upOf(state).reconciled = true;
     upOf(state).syncedThrough = syncedThrough;
   },
@@ -153,12 +162,12 @@ const rules: Rules<NodeState, Exclude<ChainEvent, { readonly type: 'Committed' }
   DownHeard: (state, { now }) => heardDown(state, now),
   DownBeat: (state, { now }) => (heardDown(state, now).beats = true),
   DownClosed: (state) => (state.down = undefined),
-  SpareReconciled: ({ spares }, { link, dial, from, after: fedAfter }) =>
-    spares.set(link, { dial, from, fedAfter, acked: undefined }),
+  SpareReconciled: ({ spares }, { link, dial, from, after: fedAfter, isTransfer }) =>
+    spares.set(link, { dial, from, fedAfter, isTransfer, acked: undefined }),
   SpareAcked: ({ spares }, { link, synced }) => {
     const spare = spares.get(link);
     assert(spare !== undefined, 'an acknowledgment came on a link');
-    spares.set(link, { ...spare, acked: synced });
+    spares.set(link, { ...spare, acked: synced, isTransfer: false });
   },
   SpareClosed: ({ spares }, { link }) => spares.delete(link),
   TicketConfirmed: ({ replica }, { ticket, askedAt }) => {

@@ -1,3 +1,4 @@
+import { Backoff } from '../../base/backoff.js';
 import { uint32Max } from '../../base/limits.js';
 import { type LinkReport, LinkSymptom } from '../../gen/keychaindb/v1/coordinator.js';
 import type { NodeTiming } from './state.js';
@@ -34,7 +35,7 @@ const largeProbeDetections = 3;
 const dialDetections = 3;
 /** A link must work for this long after its first outage. Each further one doubles the proof, until the link has been well for long. */
 const proofDetections = 8;
-const proofDoublingsMax = 3;
+const proofDetectionsMax = 64;
 const memoryDetections = 400;
 
 const never = Number.NEGATIVE_INFINITY;
@@ -42,6 +43,7 @@ const never = Number.NEGATIVE_INFINITY;
 /** All times are milliseconds on a clock that stops while this process is paused. */
 export class LinkHealth {
   readonly #timing: NodeTiming;
+  readonly #proof: Backoff;
   #inFlight: { readonly probe: Probe; readonly at: number } | undefined;
   /** Since when no probe was answered. It outlasts streams. */
   #waitingSince: number | undefined;
@@ -65,13 +67,19 @@ export class LinkHealth {
   #flapsSince: number | undefined;
 
   constructor(timing: NodeTiming) {
+    const { detectionMs } = timing;
     this.#timing = timing;
+    this.#proof = new Backoff({
+      firstMs: proofDetections * detectionMs,
+      maxMs: proofDetectionsMax * detectionMs,
+      memoryMs: memoryDetections * detectionMs,
+    });
   }
 
   /**
    * The probe to send now, if any.
    * @param pace `rare` for a peer that no commit waits for; `urgent` while something is wrong with the chain
-   * @param isCatchingUp one end is SYNCING. Its backlog may fill a thin link, and the probe then waits behind it
+   * @param isCatchingUp one end catches up. Its backlog may fill a thin link, and the probe then waits behind it
    */
   next(now: number, pace: 'rare' | 'usual' | 'urgent', isCatchingUp = false): Probe | undefined {
     if (pace === 'urgent') this.#urgentAt = now;
@@ -114,7 +122,7 @@ export class LinkHealth {
     const isLate = now - (this.#waitingSince ?? now) > this.#limitMs(1 / 2, gapMs);
     // Before its first answer, the peer may still have been starting.
     const isExcused =
-      this.#roundTripMs === undefined || (this.#isBehindCatchUp && !this.#hasHadOutage(now));
+      this.#roundTripMs === undefined || (this.#isBehindCatchUp && !this.#proof.hasFailed(now));
     if (isLate && !isExcused) this.#outageEnded(now);
     const delayMs = Math.max(this.#timing.detectionMs / 4, this.#limitMs(0, gapMs));
     const counts = this.#isOpen && (bothServe || this.#recentDelays(now).length > 0);
@@ -170,13 +178,9 @@ export class LinkHealth {
     return flaps ? LinkSymptom.FLAPS : LinkSymptom.UNSPECIFIED;
   }
 
-  #hasHadOutage(now: number): boolean {
-    return now - this.#outageAt < memoryDetections * this.#timing.detectionMs;
-  }
-
   #outageEnded(now: number): void {
-    const isRelapse = this.#hasHadOutage(now);
-    this.#outages = [...(isRelapse ? this.#outages.slice(-proofDoublingsMax) : []), now];
+    this.#outages = [...this.#outages.slice(1 - outagesMin), now];
+    this.#proof.fail(now);
   }
 
   #delayed(now: number): void {
@@ -189,15 +193,10 @@ export class LinkHealth {
     return this.#delays.filter((at) => now - at < delayDetections * this.#timing.detectionMs);
   }
 
-  get #outageAt(): number {
-    return this.#outages.at(-1) ?? never;
-  }
-
   #proofMs(now: number): number {
     const leastMs = proofDetections * this.#timing.detectionMs;
-    const wholeMs = leastMs * 2 ** (this.#outages.length - 1);
     const delayedAt = this.#delays.length < witnessDelaysMin ? never : Math.max(...this.#delays);
-    return Math.max(0, this.#outageAt + wholeMs - now, delayedAt + leastMs - now);
+    return Math.max(this.#proof.leftMs(now), delayedAt + leastMs - now);
   }
 
   /** Frequent pings notice the next outage, however short. */

@@ -29,6 +29,7 @@ export function heartbeatOf(
     id: self.id,
     incarnation: self.incarnation,
     storeId: self.storeId,
+    nonce: self.nonce,
     address: self.address,
     seenEpoch: state.seen?.epoch ?? 0,
     activeEpoch: state.active?.epoch ?? 0,

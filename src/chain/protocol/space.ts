@@ -1,6 +1,6 @@
 import { MemberState, type NodeVitals, NoSpaceCause } from '../../gen/keychaindb/v1/coordinator.js';
 import { type LogRecord, writesOf } from '../../model/operations/records.js';
-import { countsIn, isHead, memberOf } from '../../model/view.js';
+import { countsIn, isHead, isShort, memberOf, processIn } from '../../model/view.js';
 import { closeUp, startOver } from './give-up.js';
 import { stagedBytesMax } from './limits.js';
 import type { Refusal } from './messages.js';
@@ -60,9 +60,16 @@ function flushRoomOf({ totalBytes }: { readonly totalBytes: number }): number {
  * No write waits for a spare, so it stops following before a flush would fail. A disk like those of the members never gets that far: it
  * still takes the deletions that free it.
  */
-export function isDiskFull({ space }: NodeState): boolean {
+function isDiskFull({ space }: NodeState): boolean {
   const { disk } = space.reading;
   return disk !== undefined && disk.freeBytes < flushRoomOf(disk);
+}
+
+/** A full member also keeps the room to compact, unless writes wait for it: its server may have a vote on the same disk. */
+export function isTooFullToFollow(state: NodeState): boolean {
+  const { active, self, space } = state;
+  if (isDiskFull(state)) return true;
+  return space.diskRoomBytes === 0 && !isShort(active) && !processIn(active, self)?.spare;
 }
 
 /**

@@ -1,24 +1,34 @@
-import type { View } from '../../gen/keychaindb/v1/coordinator.js';
+import type { Member, View } from '../../gen/keychaindb/v1/coordinator.js';
 import { origin } from '../../log/event-log.js';
-import { type Name, sameName, servesIn, sparesOf } from '../../model/view.js';
+import {
+  isEligible,
+  isShort,
+  type Name,
+  processIn,
+  sameName,
+  servesIn,
+  sparesOf,
+} from '../../model/view.js';
 import { isFedSlowly } from './catch-up.js';
 import { isDamaged } from './disputes.js';
-import { feed } from './downstream.js';
+import { feed, startOfFeed } from './downstream.js';
 import { closeUp, startOver } from './give-up.js';
 import { hasReadLease } from './read-lease.js';
 import { isUpToDate } from './replica-reads.js';
-import { isDiskFull } from './space.js';
-import type { NodeState, ParkedHello } from './state.js';
+import { isTooFullToFollow } from './space.js';
+import type { NodeState, ParkedHello, SpareLink } from './state.js';
 import type { Turn } from './turn.js';
-import { isSpareIn, sourceOf } from './views.js';
+import { followsIn, sourceOf } from './views.js';
 
 /*
- * Which links spares keep (R32). The links themselves are those of the chain (upstream.ts, downstream.ts), with two differences: they
+ * Which links the nodes outside the chain keep (R32): spares, and members that catch up. The links themselves are those of the chain (upstream.ts, downstream.ts), with two differences: they
  * carry committed entries only, and so they outlast epochs.
  */
 
 /** Detection times between two offers to a spare that follows another node than it should. */
 const offerDetections = 5;
+/** State transfers that one node sends at a time. Those to spares do not keep a full member waiting. */
+export const transfersMax = 3;
 
 export function tickSpares(turn: Turn, now: number): void {
   watchSource(turn, now);
@@ -37,8 +47,10 @@ function watchSource(turn: Turn, now: number): void {
   if (!waits || dial !== sparing.progress.dial || index > sparing.progress.index) {
     sparing.progress = { dial, index, at: now };
   }
-  if (reconciled && isDamaged(state)) startOver(turn, 'the store of this spare is damaged');
-  else if (isDiskFull(state)) closeUp(turn, 'the disk of this spare is full');
+  // R18: beside a damaged source, the store of a full member may have the only good copy of a record.
+  const mayRefill = !up.isSourceDamaged || processIn(state.active, state.self)?.spare === true;
+  if (reconciled && mayRefill && isDamaged(state)) startOver(turn, 'its store is damaged');
+  else if (isTooFullToFollow(state)) closeUp(turn, 'the disk of this node is full');
   else if (now - sparing.progress.at > timing.detectionMs) closeUp(turn, 'the feed stands still');
 }
 
@@ -54,13 +66,28 @@ export function feedSpares(turn: Turn, now: number): void {
   }
 }
 
-/** A spare that has committed more than its source would take that for another history, and empty its store (R6). */
-function canFeed(state: NodeState, { from, ends }: ParkedHello, now: number): boolean {
-  const { seen, ledger } = state;
-  if (seen === undefined || !isSpareIn(seen, from) || !isUpToDate(state, now)) return false;
-  const [{ index } = origin] = ends;
-  const isOtherHistory = hasReadLease(state, now) && index > ledger.last.index;
-  return index <= ledger.watermark.index || isOtherHistory;
+function canFeed(state: NodeState, hello: ParkedHello, now: number): boolean {
+  const { seen, active, ledger, self } = state;
+  const follower = processIn(seen, hello.from);
+  if (seen === undefined || follower === undefined || !followsIn(seen, follower)) return false;
+  // A short view gives nobody a read lease (C3), and its members are the best source.
+  const servesShort = active !== undefined && isShort(active) && servesIn(active, self);
+  if (!servesShort && !isUpToDate(state, now)) return false;
+  if (startOfFeed(state, hello).isSnapshot && isBusy(state, follower)) return false;
+  const [last = origin, watermark = origin] = [hello.ends[0], hello.ends.at(-1)];
+  // C4: an eligible store keeps every entry that may be committed.
+  if (isEligible(seen, follower)) return last.index <= ledger.watermark.index;
+  // A follower that has committed more than its source would take that for another history, and empty its store (R6).
+  const isOtherHistory = hasReadLease(state, now) && watermark.index > ledger.last.index;
+  return watermark.index <= ledger.watermark.index || isOtherHistory;
+}
+
+function isBusy({ spares, seen }: NodeState, follower: Member): boolean {
+  const counts = ({ from, isTransfer }: SpareLink): boolean =>
+    isTransfer === true &&
+    from.id !== follower.id &&
+    (follower.spare || !processIn(seen, from)?.spare);
+  return [...spares.values()].filter(counts).length >= transfersMax;
 }
 
 /** Otherwise a spare would stay with the member that it turned to when its source failed, and in the end members would feed all. */
@@ -92,6 +119,6 @@ export function onFeedOffer(turn: Turn, from: Name): void {
 
 /** Does the link of this spare to its source go on in the view? */
 export function keepsSource({ up, self }: NodeState, view: View): boolean {
-  if (up?.isSpare !== true || !isSpareIn(view, self)) return false;
-  return servesIn(view, up.to) || isSpareIn(view, up.to);
+  if (up?.isSpare !== true || !followsIn(view, self)) return false;
+  return servesIn(view, up.to) || followsIn(view, up.to);
 }

@@ -13,6 +13,8 @@ import type { Evaluated, LeaseRequest, ReadRequest, Token } from './messages.js'
 
 export interface NodeIdentity extends Name {
   readonly storeId: Uint8Array;
+  /** Tells this process from another one that has drawn the same incarnation. */
+  readonly nonce?: Uint8Array | undefined;
   readonly address: string;
   /** The first incarnation of this process; absent: this one. */
   readonly process?: number;
@@ -95,8 +97,10 @@ export interface WaitingRead<Request = ReadRequest> {
 export interface UpLink {
   readonly dial: number;
   readonly to: Name;
-  /** This node follows as a spare (R32). */
+  /** This node follows from outside the chain (R32). */
   readonly isSpare: boolean;
+  /** There was evidence against the predecessor's store when it answered (R18). */
+  isSourceDamaged: boolean;
   /** The predecessor answered in this epoch and this log was cut to the common part (R6). */
   reconciled: boolean;
   /** The predecessor has said something on this link. */
@@ -162,8 +166,12 @@ export interface ParkedHello {
   readonly at: number;
 }
 
-/** The link from a spare, which gets the committed log (R32). */
-export type SpareLink = Readonly<Pick<DownLink, 'dial' | 'from' | 'acked' | 'fedAfter'>>;
+/** The link from a node outside the chain, which gets the committed log (R32). */
+export interface SpareLink
+  extends Readonly<Pick<DownLink, 'dial' | 'from' | 'acked' | 'fedAfter'>> {
+  /** A state transfer is under way. */
+  readonly isTransfer?: boolean;
+}
 
 /** The timers of `spares.ts`. */
 export interface Sparing {

@@ -1,17 +1,17 @@
 import { assert } from '../../base/assert.js';
-import type { FollowUp } from '../../gen/keychaindb/v1/chain.js';
+import type { FollowDown, FollowUp } from '../../gen/keychaindb/v1/chain.js';
 import type { EntryId } from '../../gen/keychaindb/v1/log.js';
 import { type LogBlock, origin, sameEntry } from '../../log/event-log.js';
-import { isTail, sameName, servesIn } from '../../model/view.js';
+import { isTail, levelOfFollowers, sameName, servesIn } from '../../model/view.js';
 import { holds, idAt } from '../ledger/epoch-ranges.js';
 import { reconcileFollowers } from './downstream.js';
 import { closeDown, closeUp, startOver } from './give-up.js';
 import type { Input } from './inputs.js';
 import { beginInstall, takeChunks } from './snapshot.js';
-import { isDiskFull, isTooFullToSync } from './space.js';
+import { isTooFullToFollow, isTooFullToSync } from './space.js';
 import type { NodeState } from './state.js';
 import { headerTo, isForMe, type Turn } from './turn.js';
-import { isSpareIn, predecessorOf, sourceOf, syncsFrom } from './views.js';
+import { followsIn, predecessorOf, sourceOf, syncsFrom } from './views.js';
 import {
   commitThroughKnown,
   commitWhatMay,
@@ -22,7 +22,7 @@ import {
 
 /*
  * The link to the predecessor: this node dials its predecessor and follows that node's log (R6, R7). A link belongs to
- * one epoch, unless it is that of a spare (R32) or of a SYNCING member (R9); messages of another epoch or dial are ignored. The other end of a link is in
+ * one epoch, unless it is that of a follower outside the chain (R32) or of a SYNCING member (R9); messages of another epoch or dial are ignored. The other end of a link is in
  * downstream.ts.
  */
 
@@ -31,17 +31,18 @@ export function dialPredecessor(turn: Turn): void {
   const { state } = turn;
   const { active, ledger, transferred } = state;
   if (active === undefined || state.removed || state.up !== undefined) return;
-  const isSpare = isSpareIn(active, state.self);
+  const isSpare = followsIn(active, state.self);
   const predecessor = isSpare
     ? sourceOf(active, state.self, state.sparing.dials)
     : predecessorOf(active, state.self);
   if (predecessor === undefined || isTooFullToSync(state)) return;
   // Each link has its own window, so a spare with a hung disk would fill its memory link by link.
-  if (isSpare && (isDiskFull(state) || ledger.synced.index < ledger.watermark.index)) return;
+  if (isSpare && (isTooFullToFollow(state) || ledger.synced.index < ledger.watermark.index)) return;
   const dial = state.nextDial;
   turn.emit({ type: 'UpDialed', dial, to: predecessor, isSpare });
-  // A spare gives up what it has staged: its source may yet cut the same entries.
-  const ends = isSpare ? [] : ledger.staged.map((b) => b.end).reverse();
+  // An older source would feed a follower from a staged entry on, which it may yet cut itself.
+  const ends =
+    isSpare && active.records < levelOfFollowers ? [] : ledger.staged.map((b) => b.end).reverse();
   const { watermark } = ledger;
   const value = { ends: [...ends, watermark], watermark, spare: isSpare || undefined, transferred };
   const header = headerTo(state, predecessor);
@@ -85,7 +86,7 @@ export function onPredecessorSaid(turn: Turn, input: Input<'PredecessorSaid'>): 
       return;
     }
     if (message.common === undefined) return;
-    if (!reconcile(turn, message.common, message.syncedThrough ?? origin)) return;
+    if (!reconcile(turn, message.common, message)) return;
   }
   if (!take(turn, blocks)) return;
   assert(
@@ -113,7 +114,7 @@ export function onPredecessorSaid(turn: Turn, input: Input<'PredecessorSaid'>): 
 }
 
 /** R6: cuts the log back to the last common entry, never below the watermark. False: this store can't follow. */
-function reconcile(turn: Turn, common: EntryId, through: EntryId): boolean {
+function reconcile(turn: Turn, common: EntryId, first: FollowDown): boolean {
   const { state } = turn;
   const { ledger } = state;
   assert(state.up !== undefined, 'a link was dialed before it is reconciled');
@@ -140,7 +141,8 @@ function reconcile(turn: Turn, common: EntryId, through: EntryId): boolean {
     turn.emit({ type: 'SuffixCut', after: common });
     failCutWrites(turn, common.index);
   }
-  turn.emit({ type: 'UpReconciled', syncedThrough: through });
+  const { syncedThrough = origin, damaged: isSourceDamaged = false } = first;
+  turn.emit({ type: 'UpReconciled', syncedThrough, isSourceDamaged });
   turn.effect({ type: 'acknowledge', dial: state.up.dial });
   return true;
 }

@@ -2,13 +2,14 @@ import { equalBytes } from '../../base/bytes.js';
 import { type Member, MemberState, type View } from '../../gen/keychaindb/v1/coordinator.js';
 import {
   fedOf,
+  followersOf,
   isHead,
+  isShort,
   isTail,
   memberOf,
   type Name,
   sameName,
   servingOf,
-  sparesOf,
 } from '../../model/view.js';
 
 /* Who feeds whom in a view, and which views a node believes. */
@@ -39,8 +40,8 @@ export function syncsFrom(view: View, follower: Name, tail: Name): boolean {
 /** Spares that one node feeds, as long as no source has failed. */
 const sparesPerSource = 3;
 
-export function isSpareIn(view: View, name: Name): boolean {
-  return view.others.length > 0 && sparesOf(view).some((m) => sameName(m, name));
+export function followsIn(view: View, name: Name): boolean {
+  return view.others.length > 0 && followersOf(view).some((m) => sameName(m, name));
 }
 
 /** Those of the zone first, and otherwise from the tail to the head: the tail knows of a commit first, and the head has the most work. */
@@ -50,17 +51,18 @@ export function nearestFirst(serving: readonly Member[], zone: string | undefine
 }
 
 /**
- * The node that a spare follows. The spares of a zone form a tree below the members of that zone, or below their first spare if the zone
- * has no member. If that source fails, the spare tries the members in turn.
+ * The source of a follower. A full member follows a serving one. The spares of a zone form a tree below the members of that zone, or
+ * below their first spare if the zone has no member. If its source fails, a follower tries the members in turn.
  * @param failures of the links before this one
  */
 export function sourceOf(view: View, name: Name, failures: number): Member | undefined {
-  const all = sparesOf(view);
-  const zone = all.find((m) => sameName(m, name))?.zone;
-  const spares = all.filter((m) => m.zone === zone);
+  const all = followersOf(view);
+  const { zone, spare } = all.find((m) => sameName(m, name)) ?? {};
+  const spares = all.filter((m) => m.zone === zone && m.spare === spare);
   const place = spares.findIndex((m) => sameName(m, name));
   const members = nearestFirst(servingOf(view), zone);
-  if (failures > 0) return members[(place + failures) % members.length];
+  // A spare that is not current feeds nobody, and in a short view none is.
+  if (failures > 0 || !spare || isShort(view)) return members[(place + failures) % members.length];
   const near = members.filter((m) => m.zone === zone);
   const roots = near.length > 1 ? near.filter((m) => !isHead(view, m)) : near;
   const belowRoots = Math.max(1, roots.length * sparesPerSource);

@@ -116,10 +116,7 @@ export class LinkProbes {
 
   #send(link: Link, now: number): void {
     const pace = this.#isUrgent ? 'urgent' : 'usual';
-    const fed = this.#view && fedOf(this.#view);
-    const isCatchingUp =
-      fed?.state === MemberState.SYNCING &&
-      [link.peer.id, this.#parts.state.self.id].includes(fed.id);
+    const isCatchingUp = sharesCatchUp(this.#parts.state, link.peer);
     const probe = link.health.next(now, isServing(link.peer) ? pace : 'rare', isCatchingUp);
     if (probe === undefined) return;
     link.channel ??= this.#dial(link);
@@ -159,6 +156,14 @@ export class LinkProbes {
     });
     return channel;
   }
+}
+
+/** Does a backlog flow to this node, or from it to the peer? */
+function sharesCatchUp({ seen, self, up, replica, spares }: NodeState, peer: Member): boolean {
+  const fed = seen && fedOf(seen);
+  if (fed?.state === MemberState.SYNCING && [peer.id, self.id].includes(fed.id)) return true;
+  if (up?.isSpare === true && up.heard && !replica.isCurrent) return true;
+  return [...spares.values()].some(({ from }) => from.id === peer.id);
 }
 
 function hangUp(link: Link, why: string): void {

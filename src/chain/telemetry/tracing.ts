@@ -29,7 +29,7 @@ import {
 import { indexOf, revisionOf } from '../ledger/fold.js';
 import type { ChainEvent } from '../protocol/events.js';
 import type { NodeState } from '../protocol/state.js';
-import { predecessorOf } from '../protocol/views.js';
+import { followsIn, predecessorOf } from '../protocol/views.js';
 import type { Pending } from '../requests/pending.js';
 import { entryOfRevision } from '../store/entry-of-revision.js';
 import { HopStore } from './hop-store.js';
@@ -326,6 +326,6 @@ export function placeIn(view: View, self: Name): Place {
   const index = serving.findIndex((member) => sameName(member, self));
   const own = processIn(view, self);
   const role = (own && roleOf(own, view)) || 'joining';
-  const position = role === 'replica' ? 0 : index < 0 ? serving.length + 1 : index + 1;
+  const position = followsIn(view, self) ? 0 : index < 0 ? serving.length + 1 : index + 1;
   return { epoch: view.epoch, position, role, predecessor: predecessorOf(view, self)?.id ?? '' };
 }

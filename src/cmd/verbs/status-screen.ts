@@ -4,11 +4,13 @@ import type { Problem } from '../../api/status/problems.js';
 import type { NodeRow, StatusReport } from '../../api/status/report.js';
 import { leftText } from '../../base/progress.js';
 import { columnsIn, cut, plain } from '../../base/terminal-text.js';
+import { describeEviction } from '../../telemetry/view-spans.js';
 import { table } from '../terminal/output.js';
 
 /* `keychaindb status` for a person at a terminal. Pipes get the tables of status.ts, which scripts may parse. */
 
 const width = 80;
+const shownEvictions = 3;
 
 /** @param details the tables of all nodes and coordinators, for --wide */
 export function statusScreen(report: StatusReport, details?: string): string {
@@ -18,6 +20,7 @@ export function statusScreen(report: StatusReport, details?: string): string {
     wrap(copiesText(report.copies), ''),
     ...engineLines(report).map((line) => wrap(line, '')),
     ...checks(report),
+    ...evictionLines(report).map((line) => wrap(line, '')),
     ...(report.archive ? [wrap(`Archive ${archiveText(report.archive)}.`, '')] : []),
     ...report.problems.map((problem) => problemText(problem, report.nodes)),
     ...report.advice.map((advice) => problemText(advice, [], 'Advice')),
@@ -47,6 +50,14 @@ export function engineLines({ nodes }: StatusReport): readonly string[] {
     return ids.length === nodes.length ? engine : `${engine} at ${ids.sort().join(', ')}`;
   });
   return texts.length === 0 ? [] : [`Storage engine: ${texts.join('; ')}.`];
+}
+
+/** The newest evictions of the last hour. `-o json` has more. */
+export function evictionLines({ evictions }: StatusReport): readonly string[] {
+  return evictions.slice(-shownEvictions).map((eviction) => {
+    const { id, at } = eviction;
+    return plain(`At ${at.slice(11, 19)}Z, ${id} was ${describeEviction(eviction)}.`);
+  });
 }
 
 /** Nothing before the first scrub has ended. */

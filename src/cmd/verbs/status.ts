@@ -16,7 +16,7 @@ import { failed } from '../terminal/process.js';
 import type { ClientFlags } from './client-command.js';
 import { clientFlags, connectorOf, exitIfUnreachable, flagsToReach } from './client-command.js';
 import { coordinatorsTable } from './cluster-verbs.js';
-import { engineLines, statusScreen } from './status-screen.js';
+import { engineLines, evictionLines, statusScreen } from './status-screen.js';
 import { waitReasons } from './waiting-servers.js';
 
 const statusFlags = {
@@ -202,7 +202,7 @@ function print({ report, table: text }: Seen, { watch, wide, output }: StatusFla
   }
   process.stdout.write(`${headline(report)}\n\n${text}`);
   say(copiesText(report.copies));
-  for (const line of engineLines(report)) say(line);
+  for (const line of [...engineLines(report), ...evictionLines(report)]) say(line);
   if (report.archive) say(`archive ${archiveText(report.archive)}`);
   sayProblems(report);
   for (const { message, command } of report.advice) say(`advice: ${message}: ${command}`);

@@ -41,6 +41,7 @@ export function ChainView() {
       </section>
       <Problems problems={status.problems} />
       <Problems problems={status.advice} title="Advice" />
+      <Evictions evictions={status.evictions} />
       <LastHour />
       {status.archive?.shipper && <ArchiveDrawing own={status.archive.timeline} />}
     </>
@@ -69,6 +70,30 @@ function Copies({ copies }: { readonly copies: StatusReport['copies'] | undefine
       <h2>Copies</h2>
       <p class={copies.count < copies.minimum ? 'bad' : ''}>{copiesText(copies)}</p>
     </div>
+  );
+}
+
+/** During an upgrade, a server of 0.5.0 may answer. It reports no evictions. */
+function Evictions({
+  evictions = [],
+}: {
+  readonly evictions: StatusReport['evictions'] | undefined;
+}) {
+  if (evictions.length === 0) return null;
+  return (
+    <section class="problems">
+      <h2>Evictions in the last hour</h2>
+      <ul>
+        {evictions.toReversed().map(({ id, at, epoch, cause, evidence }) => (
+          <li key={`${epoch} ${id}`} class="passing">
+            <p>
+              <time dateTime={at}>{new Date(at).toLocaleTimeString()}</time> <b>{id}</b> ({cause}){' '}
+              {evidence}
+            </p>
+          </li>
+        ))}
+      </ul>
+    </section>
   );
 }
 

@@ -1,187 +1,152 @@
-import { promiseMs, type Timing } from '../../base/timing.js';
-import {
-  type LinkReport,
-  type Member,
-  MemberState,
-  type NodeHeartbeat,
-  type View,
-} from '../../gen/keychaindb/v1/coordinator.js';
-import { fedOf, isEligible, isShort, servingOf } from '../../model/view.js';
+import { commandLine, option } from '../../base/shell-command.js';
+import { promiseMs } from '../../base/timing.js';
+import { type Member, MemberState } from '../../gen/keychaindb/v1/coordinator.js';
+import { isEligible, isFed, isShort, levelOfFollowers, mayReinstate } from '../../model/view.js';
 import { isUnreadable } from './evidence.js';
-import { heldForMs } from './flapping.js';
-import { copiesToKeep } from './limits.js';
-import { hasFailed, isBroken, linksTo } from './links.js';
+import type { Facts } from './facts.js';
+import { isBroken, linksTo } from './links.js';
 import { wantedSpares } from './standby.js';
-import { type DetectorState, isHeard } from './state.js';
-import { isOfLineage, isTooSmall, lacksRoom, readsRecords } from './stores.js';
+import { isOfLineage, lacksRoom, readsRecords } from './stores.js';
 
-/** Chooses the node that the tail feeds. There is one such place (R9), and the chain may be short until that node serves. */
-export class Admission {
-  readonly #view: View;
-  readonly #state: DetectorState;
-  readonly #timing: Timing;
-  readonly #now: number;
-  readonly #serving: readonly Member[];
-  /** Otherwise no node is held back: another copy is worth more than a quiet or a fast chain. */
-  readonly #hasCopies: boolean;
-  readonly #badlyLinked: readonly Member[];
+/*
+ * R9: who gets the place behind the tail. Every waiting node catches up outside the chain (R32), so the place is given only to a node
+ * that needs it for a moment. One table says what keeps a node out: the leader decides by it, and `status` shows it.
+ */
 
-  constructor(
-    view: View,
-    state: DetectorState,
-    timing: Timing,
-    now: number,
-    badlyLinked: readonly Member[],
-  ) {
-    this.#badlyLinked = badlyLinked;
-    this.#view = view;
-    this.#state = state;
-    this.#timing = timing;
-    this.#now = now;
-    this.#serving = servingOf(view);
-    this.#hasCopies = this.#serving.length >= copiesToKeep(view);
-  }
+/** Says for people what keeps the node out; false or '' if this does not. */
+type Rule = (node: Member, facts: Facts) => string | false;
 
-  /** A store that remembers longer read leases than this cluster's comes last (R5): it keeps the others out until it may serve. */
-  next(): Member | undefined {
-    const { readLeaseMs, drift } = this.#timing;
-    const usual = Math.ceil(promiseMs(readLeaseMs, drift));
-    const may = this.#candidates();
-    const well = may.filter((m) => !this.isOnProbation(m) && !this.#awaitsProof(m));
-    return well.find((m) => (this.#beatOf(m)?.bootWaitMs ?? 0) <= usual) ?? well[0] ?? may[0];
-  }
+const rules = {
+  drained: ({ drained }, { view }) =>
+    drained && !isShort(view) && 'drained: it is admitted when it is restarted, or added again',
+  'older-program': (node, { state, view }) =>
+    !readsRecords(state, node, view) &&
+    `its program is older than records of the chain: start ${node.id} with the program of the other nodes`,
+  'no-source': whyNoSource,
+  'other-lineage': (node, { state, view }) =>
+    !isOfLineage(state, node, view.lineage) &&
+    'its store is from before the chain was recovered: it is emptied first',
+  // While its old incarnation has its place, the node may yet have to go on alone (R10).
+  'former-process': (node, { view }) =>
+    view.members.some((m) => m.id === node.id && m !== node) &&
+    'its former process is still in the chain',
+  'longer-log': (node, facts) =>
+    facts.isLonger(node) && 'its log is the longest: the chain goes on from its store',
+  'older-source': whyOlderSource,
+  'not-needed': (node, facts) =>
+    node.spare && !isFed(node) && !isWanted(node, facts) && 'a spare: the chain is long enough',
+  'no-space': (node, { state, view }) =>
+    lacksRoom(state, node, view) && 'its disk is short of space',
+  backoff: whyHeldBack,
+  'unproved-link': whyUnproved,
+  behind: (node, facts) =>
+    !facts.isCurrent(node) && `it lacks ${facts.lagOf(node)} entries, and catches up first`,
+} satisfies Record<string, Rule>;
 
-  /** A member on probation gives its place to any other one, and a member that is far behind to one that can serve much sooner. */
-  isInTheWay(fed: Member): boolean {
-    const next = this.next();
-    if (next === undefined || this.isOnProbation(next) || this.#awaitsProof(next)) return false;
-    if (this.isOnProbation(fed)) return true;
-    if (this.#awaitsProof(fed)) return this.#isCurrent(fed) || this.#failedJoins(next) === 0;
-    if (fed.state !== MemberState.SYNCING || this.#isCurrent(fed)) return false;
-    return this.#stepsIn(next) || this.#overtakes(next, fed);
-  }
-
-  /** Does a node wait for the place behind the tail? One that has failed there counts only while writes wait, too. */
-  get isPlaceWanted(): boolean {
-    const next = this.next();
-    return next !== undefined && (isShort(this.#view) || this.#failedJoins(next) === 0);
-  }
-
-  isOnProbation({ id }: Member): boolean {
-    return this.#hasCopies && this.#state.slow.isOnProbation(id);
-  }
-
-  /** N2, N3: may commits wait for this node? A short view has nothing to lose. */
-  hasProvedLinks(fed: Member): boolean {
-    if (isShort(this.#view)) return true;
-    if (!this.#hasCopies) return !this.#awaitsProof(fed);
-    const beat = this.#beatOf(fed);
-    const knowsMembers = beat?.vitals?.links === undefined || beat.seenEpoch === this.#view.epoch;
-    return knowsMembers && this.#unprovedLinks(fed).length === 0;
-  }
-
-  /** A member whose links flap may be unable to leave before another node serves. It must not keep that node out. */
-  #unprovedLinks(node: Member): readonly LinkReport[] {
-    const links = linksTo(this.#serving, this.#beatOf(node));
-    const excused = this.#badlyLinked.map(({ id }) => id);
-    return links.filter((link) => !excused.includes(link.peer) || isBroken(link));
-  }
-
-  /** While copies are missing, a link that works now is good enough. */
-  #awaitsProof(node: Member): boolean {
-    return this.#unprovedLinks(node).some(this.#hasCopies ? hasFailed : isBroken);
-  }
-
-  /**
-   * Most nodes catch up within a detection time. A node that has lost the place does not take it back: two state transfers could
-   * interrupt each other for ever.
-   */
-  #overtakes(next: Member, fed: Member): boolean {
-    if (this.#now - this.#state.viewSince < this.#timing.detectionMs) return false;
-    return this.#failedJoins(next) === 0 && 2 * this.#lagOf(next) < this.#lagOf(fed);
-  }
-
-  /** The nodes that may be fed next, the best one first. Nodes whose joins fail take turns. */
-  #candidates(): readonly Member[] {
-    const view = this.#view;
-    const soonest = (a: Member, b: Member): number =>
-      this.#failedJoins(a) - this.#failedJoins(b) || this.#lagOf(a) - this.#lagOf(b);
-    const ready = view.others.filter((m) => this.#isReady(m)).sort(soonest);
-    // No spare is current in a short view, and none is worth waiting for because of its zone.
-    if (isShort(view))
-      return ready.filter((m) => !m.spare || view.length > 0 || isEligible(view, m));
-    // A damaged member that can't be evicted, because it is the last one, needs a spare to resync from.
-    const spares = wantedSpares(
-      this.#serving.filter((m) => !isUnreadable(this.#beatOf(m))),
-      view.length,
-      view.others.filter((m) => m.spare && ready.includes(m)),
-      {
-        isCurrent: (m) => this.#isCurrent(m),
-        wasSlow: ({ id }) => this.#state.slow.mayRelapse(id, this.#now),
-      },
-    );
-    return [
-      ...spares.filter((m) => this.#stepsIn(m)),
-      ...ready.filter((m) => !m.spare),
-      ...spares.filter((m) => !this.#stepsIn(m)),
-    ];
-  }
-
-  /** Committed entries that the node lacks. All nodes follow one log, so the one that lacks fewer entries lacks fewer bytes. */
-  #lagOf(member: Member): number {
-    const committed = Math.max(...this.#serving.map((m) => this.#beatOf(m)?.watermark?.index ?? 0));
-    return Math.max(0, committed - (this.#beatOf(member)?.last?.index ?? 0));
-  }
-
-  #failedJoins({ id }: Member): number {
-    return this.#state.failedJoins.get(id) ?? 0;
-  }
-
-  /** Is it a spare that gives the chain a missing copy at once? */
-  #stepsIn(member: Member): boolean {
-    return this.#serving.length < this.#view.length && member.spare && this.#isCurrent(member);
-  }
-
-  #isCurrent({ id }: Member): boolean {
-    return this.#state.heard.get(id)?.beat.replica?.current === true;
-  }
-
-  #beatOf(member: Member): NodeHeartbeat | undefined {
-    if (!isHeard(this.#state, member, this.#timing, this.#now)) return undefined;
-    return this.#state.heard.get(member.id)?.beat;
-  }
-
-  #isReady(member: Member): boolean {
-    const view = this.#view;
-    const { flaps, slow } = this.#state;
-    const isHeld =
-      heldForMs(flaps, member.id, this.#now) > 0 || slow.isStalling(member.id, this.#now);
-    const mayWait = this.#hasCopies || isTooSmall(this.#state, member, this.#serving);
-    return (
-      !(isHeld && mayWait) &&
-      member.state === MemberState.WAITING &&
-      (!member.drained || isShort(view)) &&
-      this.#beatOf(member) !== undefined &&
-      readsRecords(this.#state, member, view) &&
-      (isShort(view) || !linksTo(this.#serving.slice(-1), this.#beatOf(member)).some(isBroken)) &&
-      !lacksRoom(this.#state, member, view) &&
-      // A store of another lineage is wiped first; the node joins under its next incarnation.
-      isOfLineage(this.#state, member, view.lineage) &&
-      // While its old incarnation has its place, the node may yet have to go on alone (R10).
-      !view.members.some(({ id }) => id === member.id)
-    );
-  }
+export interface Obstacle {
+  readonly kind: keyof typeof rules;
+  readonly why: string;
 }
 
-/** Counts the nodes that have left the place behind the tail without serving. The counts start again when the serving members change. */
-export function noteJoins({ failedJoins }: DetectorState, before: View, after: View): void {
-  const names = (view: View): string =>
-    servingOf(view)
-      .map(({ id, incarnation }) => `${id}/${incarnation}`)
-      .join();
-  const fed = fedOf(before);
-  if (names(before) !== names(after)) failedJoins.clear();
-  else if (fed !== undefined && !after.members.some(({ id }) => id === fed.id)) {
-    failedJoins.set(fed.id, (failedJoins.get(fed.id) ?? 0) + 1);
-  }
+/** What keeps a node that is heard from serving, the weightiest first. */
+export function obstaclesOf(node: Member, facts: Facts): readonly Obstacle[] {
+  return Object.entries<Rule>(rules).flatMap(([kind, rule]) => {
+    const why = rule(node, facts);
+    return why ? { kind: kind as Obstacle['kind'], why } : [];
+  });
+}
+
+/** The waiting nodes that are heard. */
+export function waitingNodes({ view, hears }: Facts): readonly Member[] {
+  return view.others.filter((m) => m.state === MemberState.WAITING && hears(m));
+}
+
+/**
+ * The node that gets the place next. A node that has failed there comes after the others. So does a store that remembers longer read
+ * leases than this cluster's (R5): it keeps the others out until it may serve.
+ */
+export function nextToJoin(facts: Facts): Member | undefined {
+  const { view, state, timing } = facts;
+  // In an older view a member can catch up only in that place.
+  const bars = ({ kind }: Obstacle): boolean =>
+    kind !== 'behind' || view.records >= levelOfFollowers;
+  const usualMs = Math.ceil(promiseMs(timing.readLeaseMs, timing.drift));
+  const spares = sparesWanted(facts);
+  const keysOf = (m: Member): readonly number[] => [
+    Number(!facts.isCurrent(m)),
+    Math.max(0, state.losses.failedAt(m.id)),
+    Number(!isEligible(view, m)),
+    Number((facts.beatOf(m)?.bootWaitMs ?? 0) > usualMs),
+    m.spare ? 1 + spares.indexOf(m) : 0,
+    facts.lagOf(m),
+  ];
+  const ready = waitingNodes(facts).filter((m) => !obstaclesOf(m, facts).some(bars));
+  return ready.sort((a, b) => compareLists(keysOf(a), keysOf(b)))[0];
+}
+
+function compareLists(a: readonly number[], b: readonly number[]): number {
+  return a.map((key, at) => key - (b[at] ?? 0)).find((difference) => difference !== 0) ?? 0;
+}
+
+function whyNoSource(node: Member, facts: Facts): string {
+  if (facts.serving.length === 0 || facts.isServed) return '';
+  const why = mayReinstate(facts.view, node) ? facts.olderCopy(node) : '';
+  return why === ''
+    ? 'no serving node is heard that could feed it'
+    : `its store is an older copy: ${why}`;
+}
+
+/** R10: a view does not become full on a store that is known to lack acknowledged writes. */
+function whyOlderSource(_: Member, facts: Facts): string {
+  const { unproven, view, serving } = facts;
+  const why = unproven && facts.olderCopy(unproven);
+  if (!why) return '';
+  const eligible = view.eligible?.stores.map(({ id }) => id).join(' or ');
+  const lose = option('--lose', serving.map(({ id }) => id).join());
+  const recover = commandLine(['chain', 'recover', ...lose], ['NODE']);
+  return `the store of ${unproven.id} is an older copy: ${why}. Start ${eligible}; if that data is lost for good: ${recover}`;
+}
+
+/** In a short view no spare is worth waiting for because of its zone. */
+function isWanted(spare: Member, facts: Facts): boolean {
+  const { view } = facts;
+  if (isShort(view)) return view.length > 0 || isEligible(view, spare);
+  return sparesWanted(facts, [spare]).length > 0;
+}
+
+/** A damaged member that can't be evicted, because it is the last one, needs a spare to resync from. */
+function sparesWanted(facts: Facts, nodes = waitingNodes(facts)): readonly Member[] {
+  return wantedSpares(
+    facts.serving.filter((m) => !isUnreadable(facts.beatOf(m))),
+    facts.view.length,
+    nodes.filter(({ spare }) => spare),
+    {
+      isCurrent: (m) => facts.isCurrent(m),
+      wasSlow: ({ id }) => facts.state.slow.mayRelapse(id, facts.now),
+    },
+  );
+}
+
+/** N3. */
+function whyHeldBack({ id }: Member, { hasCopies, state: { losses, slow }, now }: Facts): string {
+  const [lostMs, slowMs] = [losses.heldMs(id, now), slow.heldMs(id, now)];
+  if (!hasCopies || lostMs + slowMs === 0) return '';
+  const seconds = Math.ceil(Math.max(lostMs, slowMs) / 1_000);
+  const cause = slowMs > lostMs ? 'slow' : losses.evictionOf(id)?.cause;
+  return `it was evicted (${cause}): held back for ${seconds} s`;
+}
+
+/** N2, N3. While copies are missing, a link that works now is good enough, and a short view has nothing to lose. */
+function whyUnproved(node: Member, facts: Facts): string {
+  const { view, serving, links, hasCopies } = facts;
+  const beat = facts.beatOf(node);
+  if (isShort(view) || beat?.vitals?.links === undefined) return '';
+  if (hasCopies && beat.seenEpoch !== view.epoch) return 'it has not seen the newest view yet';
+  // A member whose links flap may be unable to leave before another node serves. It must not keep that node out.
+  const excused = links.worst.map(({ id }) => id);
+  const unproved = linksTo(serving, beat).filter(
+    (link) => isBroken(link) || (hasCopies && !excused.includes(link.peer)),
+  );
+  if (unproved.length === 0) return '';
+  return `it has yet to prove its link to ${unproved.map(({ peer }) => peer).join(' and ')}`;
 }

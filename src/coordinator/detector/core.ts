@@ -3,6 +3,7 @@ import { noBytes } from '../../base/bytes.js';
 import type { Timing } from '../../base/timing.js';
 import type {
   CoordinatorPush,
+  Eviction,
   NodeHeartbeat,
   RegistryCommand,
   View,
@@ -11,9 +12,9 @@ import type { Decision } from '../../log/loop/loop.js';
 import { isServing, servingOf } from '../../model/view.js';
 import type { ProbeAnswer } from '../../rpc/streams/probe.js';
 import { highestIncarnation } from '../registry/registry-state.js';
-import { noteJoins } from './admission.js';
-import { detect, isSteady, newProcess } from './detector.js';
-import { noteView } from './flapping.js';
+import { type Obstacle, obstaclesOf, waitingNodes } from './admission.js';
+import { detect, factsOf, isSteady, newProcess } from './detector.js';
+import type { Facts } from './facts.js';
 import { handOverAgainMs } from './limits.js';
 import { hasFailed, linksTo } from './links.js';
 import {
@@ -53,6 +54,8 @@ export type CoordinatorInput =
       readonly lateMs: number;
       /** The share of real time that the detector's clock counts at least. */
       readonly awakeShare: number;
+      /** At the leader: host:port of the coordinators that answer it. */
+      readonly answering?: readonly string[];
     }
   /** This process was paused. Messages that arrived meanwhile are read first; then it is awake. */
   | { readonly type: 'Slept' }
@@ -63,7 +66,7 @@ export type CoordinatorInput =
   /** This coordinator closes the stream, because the node does not take its messages. This says nothing about the node's process. */
   | { readonly type: 'StreamOverrun'; readonly stream: number }
   | { readonly type: 'StreamClosed'; readonly stream: number }
-  | { readonly type: 'ViewApplied'; readonly view: View }
+  | { readonly type: 'ViewApplied'; readonly view: View; readonly evictions: readonly Eviction[] }
   /** An operator has added this member, perhaps one that was a member already. */
   | { readonly type: 'MemberAdded'; readonly id: string }
   /** An operator has chosen the state of this node (R18). */
@@ -79,6 +82,18 @@ export type CoordinatorInput =
   | { readonly type: 'RecordsPrepared'; readonly group: string; readonly isPrepared: boolean }
   /** The log has decided on the command that this coordinator proposed. `isDone`: the command changed something. */
   | { readonly type: 'CommandDecided'; readonly isDone: boolean };
+
+/** The leader's decisions, with their reasons. They are not stored: the command in the log carries the cause of an eviction. */
+export type CoordinatorEvent =
+  /** `change` is `reinstate` if the member replaces those that are evicted. */
+  | {
+      readonly type: 'EvictionProposed';
+      readonly change: string;
+      readonly id: string;
+      readonly cause: string;
+      readonly evidence: string;
+    }
+  | ({ readonly type: 'MemberHeldBack'; readonly id: string } & Obstacle);
 
 export type CoordinatorEffect =
   | { readonly type: 'propose'; readonly command: RegistryCommand }
@@ -100,6 +115,8 @@ interface NodeStream {
   admittedIn?: View | undefined;
   /** The last notice that was sent. */
   noticed: string;
+  /** The last eviction that was sent. */
+  told?: Eviction;
   /** When the view was sent last. */
   shownAt: number;
 }
@@ -119,6 +136,8 @@ export interface CoordinatorState {
   /** At the last tick nothing was urgent (`isSteady`). */
   isSteady: boolean;
   handedOverAt: number;
+  /** By id: the first obstacle of each waiting node, when the leader looked last. */
+  heldBack: ReadonlyMap<string, Obstacle['kind']>;
 }
 
 export function startState(timing: Timing, now: number): CoordinatorState {
@@ -133,6 +152,7 @@ export function startState(timing: Timing, now: number): CoordinatorState {
     isAsleep: false,
     isSteady: false,
     handedOverAt: Number.NEGATIVE_INFINITY,
+    heldBack: new Map(),
   };
 }
 
@@ -140,6 +160,7 @@ interface Turn {
   readonly state: CoordinatorState;
   readonly known: Known;
   readonly now: number;
+  readonly events: CoordinatorEvent[];
   readonly effects: CoordinatorEffect[];
 }
 
@@ -153,10 +174,10 @@ export function step(
   known: Known,
   input: CoordinatorInput,
   now: number,
-): Decision<never, CoordinatorEffect> {
-  const turn = { state, known, now, effects: [] };
+): Decision<CoordinatorEvent, CoordinatorEffect> {
+  const turn = { state, known, now, events: [], effects: [] };
   decide(turn, input);
-  return { events: [], effects: turn.effects };
+  return turn;
 }
 
 function decide(turn: Turn, input: CoordinatorInput): void {
@@ -166,6 +187,7 @@ function decide(turn: Turn, input: CoordinatorInput): void {
     case 'Ticked':
       state.detector.pace.lateMs = input.lateMs;
       state.detector.pace.awakeShare = input.awakeShare;
+      state.detector.answering = input.answering ?? [];
       tick(turn);
       return;
     case 'Slept':
@@ -193,7 +215,7 @@ function decide(turn: Turn, input: CoordinatorInput): void {
       probe(turn);
       return;
     case 'ViewApplied':
-      see(turn, input.view);
+      see(turn, input.view, input.evictions);
       look(turn);
       return;
     case 'MemberAdded':
@@ -241,7 +263,8 @@ function tick(turn: Turn): void {
 }
 
 /** The leader looks for what has to change, one change at a time. */
-function look({ state, known, now, effects }: Turn): void {
+function look(turn: Turn): void {
+  const { state, known, now, effects } = turn;
   if (state.isProposing || state.isAsleep || !known.isLeader) return;
   const { registry, coordinators } = known;
   const { detector, level, timing } = state;
@@ -256,18 +279,33 @@ function look({ state, known, now, effects }: Turn): void {
   // A new chain begins when all coordinators have said whether they can read its records.
   const first = isNew ? raise() : undefined;
   if (first === undefined && isNew && level.isAsking) return;
+  const facts = factsOf(registry, detector, timing, now);
   const change = awaitsServers(known, detector, timing, now) ? newProcess : detect;
-  const due =
-    first ??
-    noteServers(known) ??
-    change(registry, detector, timing, now) ??
-    (isNew ? undefined : raise());
+  const due = first ?? noteServers(known) ?? change(facts) ?? (isNew ? undefined : raise());
   if (due !== undefined && 'type' in due) effects.push(due);
   const command =
     due === undefined || 'type' in due ? noteProgress(registry, detector.progress, now) : due;
+  noteObstacles(turn, facts);
   if (command === undefined) return;
   state.isProposing = true;
   effects.push({ type: 'propose', command });
+  if (command.command?.$case !== 'changeView') return;
+  const { change: made, cause, evidence = '' } = command.command.value;
+  if (made === undefined || cause === undefined) return;
+  const { $case, value } = made;
+  turn.events.push({ type: 'EvictionProposed', change: $case, id: value.id, cause, evidence });
+}
+
+function noteObstacles({ state, events }: Turn, facts: Facts): void {
+  const heldBack = new Map<string, Obstacle['kind']>();
+  for (const node of waitingNodes(facts)) {
+    const [first] = obstaclesOf(node, facts);
+    if (first === undefined) continue;
+    heldBack.set(node.id, first.kind);
+    if (state.heldBack.get(node.id) !== first.kind)
+      events.push({ type: 'MemberHeldBack', id: node.id, ...first });
+  }
+  state.heldBack = heldBack;
 }
 
 /** A leader in a slow or badly linked server hands over once its node is evicted: it would decide late, and hear the others badly. */
@@ -280,7 +318,7 @@ function judgeSpeeds({ state, known, now, effects }: Turn): void {
   const own = [...view.members, ...view.others].find(({ address }) => address === known.address);
   if (own === undefined || isServing(own)) return;
   const hasBadLink = linksTo(servingOf(view), detector.heard.get(own.id)?.beat).some(hasFailed);
-  if (!detector.slow.isOnProbation(own.id) && !hasBadLink) return;
+  if (detector.slow.heldMs(own.id, now) === 0 && !hasBadLink) return;
   state.handedOverAt = now;
   effects.push({ type: 'handOver' });
 }
@@ -297,15 +335,18 @@ function probe({ state, known, now, effects }: Turn): void {
   }
 }
 
-function see(turn: Turn, view: View): void {
+function see(turn: Turn, view: View, evictions: readonly Eviction[]): void {
   const { state, now } = turn;
   const { detector, timing } = state;
   const before = state.view;
   if (before === undefined) forgetStrangers(detector, view.clusterId);
   else {
-    const newest = (id: string): number | undefined => detector.heard.get(id)?.beat.incarnation;
-    noteView(detector.flaps, before, view, newest, now);
-    noteJoins(detector, before, view);
+    const isNews = (id: string): boolean => {
+      const { incarnation } = detector.heard.get(id)?.beat ?? {};
+      const processes = [...before.members, ...view.others];
+      return processes.some((m) => m.id === id && m.incarnation === incarnation);
+    };
+    detector.losses.noteView({ before, after: view }, evictions, isNews, now);
   }
   forgetGone(detector, view, timing, now);
   state.view = view;
@@ -335,6 +376,11 @@ function hear(turn: Turn, from: number, beat: NodeHeartbeat): void {
   onHeartbeat(detector, beat, now);
   hearProgress(detector.progress, registry.view, beat);
   stream.beat = beat;
+  const eviction = detector.losses.evictionOf(beat.id);
+  if (eviction !== undefined && eviction !== stream.told) {
+    stream.told = eviction;
+    push(turn, from, { eviction });
+  }
   const isNews = before?.beat.incarnation !== beat.incarnation || beat.report !== undefined;
   if (isNews) look(turn);
 }
@@ -408,15 +454,16 @@ function push(
     readonly view?: View | undefined;
     readonly notice?: string;
     readonly chosen?: true;
+    readonly eviction?: Eviction;
     /** The node's process has lost its place for ever, and the next one must have a higher incarnation than this. */
     readonly newestIncarnation?: number;
   },
 ): void {
-  const { view, notice = '', newestIncarnation = 0, chosen } = said;
+  const { view, notice = '', newestIncarnation = 0, chosen, eviction } = said;
   const clusterId = view?.clusterId ?? noBytes;
   // None before this coordinator belongs to a cluster.
   const coordinators = clusterId.byteLength === 0 ? [] : known.addresses;
   const gone = newestIncarnation > 0;
-  const push = { view, clusterId, notice, gone, newestIncarnation, coordinators, chosen };
+  const push = { view, clusterId, notice, gone, newestIncarnation, coordinators, chosen, eviction };
   effects.push({ type: 'push', stream, push });
 }

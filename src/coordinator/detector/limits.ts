@@ -1,10 +1,9 @@
+import type { BackoffTimes } from '../../base/backoff.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 
-/** Milliseconds for which a node that lost its place for the second time isn't taken in; doubles with each further time. */
-export const heldMsFirst = 1_000;
-export const heldMsMax = 60_000;
-/** Milliseconds of service after which the times that a node lost its place are forgotten. */
-export const servedMs = 300_000;
+/** N3: a node that has lost its place, and one that was much slower than its peers. */
+export const afterEviction: BackoffTimes = { firstMs: 500, maxMs: 60_000, memoryMs: 300_000 };
+export const afterSlowness: BackoffTimes = { firstMs: 30_000, maxMs: 960_000, memoryMs: 3_600_000 };
 /** Milliseconds for which a node's oldest write may wait for its disk before the node is taken out. */
 export const stuckMsMax = 10_000;
 /** Milliseconds that a member gets to free its disk after the others have: all free space after the same compaction, but not at once. */
@@ -20,8 +19,10 @@ export const mistakesMax = 4;
 export const prepareAgainMs = 1_000;
 /** Detection times for which a damaged store waits for a sound one before it goes on alone (R10). */
 export const soundStoreDetections = 10;
-/** Failed joins of an eligible store after which the members of a short view get the blame. */
-export const failedJoinsMax = 2;
+/** Milliseconds for which the chain waits for a survivor whose server runs, and is still opening its store (R10). */
+export const openingMsMax = 60_000;
+/** Detection times that the members of a short view get to admit the others, before an eligible store may replace them (C4). */
+export const blockedDetections = 5;
 /** Detection times for which a member that only the leader does not hear stays in the chain (N4). */
 export const vouchedDetections = 5;
 /** The same while other links fail, too. */
@@ -32,4 +33,8 @@ export const foundingDetections = 5;
 /** C5: no member is evicted for slowness or space, and no node is held back, if fewer members than this would serve. */
 export function copiesToKeep({ minCopies = 1 }: View): number {
   return Math.max(2, minCopies);
+}
+
+export function mayServeAlone({ minCopies = 1 }: View): boolean {
+  return minCopies === 1;
 }

@@ -59,7 +59,7 @@ export class BadLinks {
   readonly #timing: Timing;
   readonly #serving: readonly Member[];
   /** For how long no commit was made in this view, although entries wait. */
-  readonly #stalledMs: number;
+  readonly stalledMs: number;
   readonly #links: readonly BadLink[];
 
   /** @param viewMs the age of the view */
@@ -69,7 +69,7 @@ export class BadLinks {
     this.#timing = timing;
     this.#serving = servingOf(view).filter(beatOf);
     const stalls = this.#serving.map((m) => beatOf(m)?.vitals?.stalledMs ?? 0);
-    this.#stalledMs = isShort(view) ? 0 : Math.min(viewMs, Math.max(0, ...stalls));
+    this.stalledMs = isShort(view) ? 0 : Math.min(viewMs, Math.max(0, ...stalls));
     const probed = [...view.members, ...view.others].flatMap((m) => this.#reportedBy(m));
     this.#links = [...probed, ...this.#withoutProgress()];
   }
@@ -91,7 +91,7 @@ export class BadLinks {
     const causes = this.#causes;
     const causesAt = (m: Member): number => this.#countAt(m, causes);
     const [worst, second] = this.worst.toSorted((a, b) => causesAt(a) - causesAt(b)).reverse();
-    if (worst === undefined) return this.#lateJoiner();
+    if (worst === undefined) return undefined;
     const rest = this.#serving.filter((m) => m !== worst);
     const canSpare = rest.length >= copiesToKeep(this.#view);
     if (!causes.some(({ ends, weight }) => weight === 'blocks' && ends.includes(worst))) {
@@ -104,8 +104,19 @@ export class BadLinks {
       const mayEvict = canSpare && isAlone && this.#timing.slowMemberMs !== 0;
       return mayEvict && isDecided ? worst : undefined;
     }
-    const isNeeded = this.#stalledMs >= this.#timing.detectionMs && this.#canGoOn(rest);
+    const isNeeded = this.stalledMs >= this.#timing.detectionMs && this.#canGoOn(rest);
     return canSpare || isNeeded ? worst : undefined;
+  }
+
+  /** For people: the bad links of a member. */
+  describe(member: Member): string {
+    const texts = this.#causes
+      .filter(({ ends }) => ends.includes(member))
+      .map(({ ends, weight }) => {
+        const peer = ends.find((end) => end !== member)?.id;
+        return `its link to ${peer} ${weight === 'blocks' ? 'does not carry writes' : 'flaps'}`;
+      });
+    return [...new Set(texts)].join(', and ');
   }
 
   /** R13 has chosen this end of a silent pair. The probes may know that the other end is cut off from more nodes. */
@@ -157,7 +168,7 @@ export class BadLinks {
   /** The link at which the oldest staged entry has stopped. A stuck disk and a view that is not active have their own rules. */
   #withoutProgress(): readonly BadLink[] {
     const { detectionMs } = this.#timing;
-    if (this.#stalledMs < stallDetections * detectionMs) return [];
+    if (this.stalledMs < stallDetections * detectionMs) return [];
     const beats = servingOf(this.#view).map(this.#beatOf);
     const isWorking = (beat: NodeHeartbeat | undefined): boolean =>
       beat?.activeEpoch === this.#view.epoch && beat.stuckMs < detectionMs;
@@ -165,15 +176,15 @@ export class BadLinks {
     const at = beats.findIndex((beat) => (beat?.last?.index ?? 0) <= committed);
     if (at < 1 || !beats.every(isWorking)) return [];
     const ends = this.#serving.slice(at - 1, at + 1);
-    return [{ ends, weight: 'blocks', symptomMs: this.#stalledMs }];
+    return [{ ends, weight: 'blocks', symptomMs: this.stalledMs }];
   }
 
   /** N2: the tail has entries on its disk, and commits none because it waits for the JOINING member. */
-  #lateJoiner(): Member | undefined {
+  lateJoiner(): Member | undefined {
     const { detectionMs } = this.#timing;
     const joining = this.#view.members.find(({ state }) => state === MemberState.JOINING);
     const tail = this.#serving.at(-1);
-    if (joining === undefined || tail === undefined || this.#stalledMs < detectionMs)
+    if (joining === undefined || tail === undefined || this.stalledMs < detectionMs)
       return undefined;
     const [ofJoining, ofTail] = [this.#beatOf(joining), this.#beatOf(tail)];
     const lacksEntries = (ofJoining?.last?.index ?? 0) < (ofTail?.watermark?.index ?? 0);

@@ -6,7 +6,7 @@ import {
   MemberState,
   type NodeHeartbeat,
 } from '../../gen/keychaindb/v1/coordinator.js';
-import { isServing } from '../../model/view.js';
+import { isSameStart, isServing } from '../../model/view.js';
 import { whyFull, wrongMember } from '../registry/member-name.js';
 import { highestIncarnation, type RegistryState } from '../registry/registry-state.js';
 import { isSameProcess } from './legacy.js';
@@ -19,15 +19,10 @@ export function isMember({ view }: RegistryState, id: string): boolean {
 }
 
 /** Was this process registered, and has it lost its place for ever? It may not know, if it has missed the views. */
-export function isGone(
-  registry: RegistryState,
-  { id, incarnation, storeId }: NodeHeartbeat,
-): boolean {
+export function isGone(registry: RegistryState, beat: NodeHeartbeat): boolean {
   const { view } = registry;
-  if (incarnation > highestIncarnation(registry, id)) return false;
-  // After a store was lost, the node's new store may have got the same incarnation from its clock.
-  const isIt = (m: Member): boolean =>
-    m.id === id && m.incarnation === incarnation && equalBytes(m.storeId, storeId);
+  if (beat.incarnation > highestIncarnation(registry, beat.id)) return false;
+  const isIt = (m: Member): boolean => isSameStart(m, beat);
   const waits = view.others.some((m) => isIt(m) && m.state === MemberState.WAITING);
   return !view.members.some(isIt) && !waits;
 }

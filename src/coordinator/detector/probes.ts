@@ -2,6 +2,7 @@ import type { Timing } from '../../base/timing.js';
 import type { Member, View } from '../../gen/keychaindb/v1/coordinator.js';
 import { isServing } from '../../model/view.js';
 import type { ProbeAnswer } from '../../rpc/streams/probe.js';
+import { mayServeAlone } from './limits.js';
 
 /** A process that is probed: its kernel is asked whether the process is there. All times are monotonic milliseconds. */
 export interface Probed {
@@ -45,10 +46,12 @@ export class Probes {
 
   /**
    * The members to probe now: those with an ended stream. When one of them has been gone for a heartbeat interval, also all
-   * serving members, as each may show that it has not died with the other (R10).
+   * serving members, as each may show that it has not died with the other (last-copy.ts).
    */
-  due({ members }: View, { heartbeatMs }: Timing, now: number): readonly Probed[] {
-    const isGone = members.some((m) => this.goneSince(m, heartbeatMs) <= now);
+  due(view: View, { heartbeatMs }: Timing, now: number): readonly Probed[] {
+    const { members } = view;
+    const isGone =
+      mayServeAlone(view) && members.some((m) => this.goneSince(m, heartbeatMs) <= now);
     const asked = members.filter((m) => this.hasEnded(m) || (isGone && isServing(m)));
     return asked.map((m) => this.#of(m)).filter(({ probedAt }) => now - probedAt >= heartbeatMs);
   }

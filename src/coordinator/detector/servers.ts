@@ -9,7 +9,7 @@ import type { DetectorState, Known } from './state.js';
 export function noteServers(known: Known): RegistryCommand | undefined {
   const { ofServers, records } = known.registry.view;
   if (ofServers === true || records < levelOfMinCopies) return undefined;
-  if (countServers(known) < serversForMinimum) return undefined;
+  if (countServers(known) < serversForMinimum(known.registry.view)) return undefined;
   return { command: { $case: 'noteServers', value: {} } };
 }
 
@@ -24,9 +24,10 @@ export function awaitsServers(
   now: number,
 ): boolean {
   const { coordinators, registry } = known;
-  if (registry.view.members.length > 0 || coordinators.length < serversForMinimum) return false;
+  const { view } = registry;
+  if (view.members.length > 0 || coordinators.length < serversForMinimum(view)) return false;
   const servers = countServers(known);
-  const isComplete = servers === coordinators.length && registry.view.ofServers === true;
+  const isComplete = servers === coordinators.length && view.ofServers === true;
   return servers > 0 && !isComplete && now - leaderSince < foundingDetections * detectionMs;
 }
 

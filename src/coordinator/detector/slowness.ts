@@ -1,3 +1,4 @@
+import { Backoff } from '../../base/backoff.js';
 import { slowMemberMsDefault, type Timing } from '../../base/timing.js';
 import type {
   Member,
@@ -7,6 +8,7 @@ import type {
   View,
 } from '../../gen/keychaindb/v1/coordinator.js';
 import { isServing, servingOf } from '../../model/view.js';
+import { afterSlowness } from './limits.js';
 
 /*
  * R13: finds a member that is much slower than its peers. A write waits for every serving member, so one sick server slows all.
@@ -29,14 +31,8 @@ const hungDetections = 1.7;
 const hungMsMin = 1_200;
 /** Pauses in half a minute that make a member slow, if no other member had one. */
 const pausesMax = 3;
-/** Good seconds in a row before a slow member joins again. They double with each relapse within `relapseMs`. */
-const probationSeconds = 30;
-const probationDoublingsMax = 5;
-const relapseMs = 3_600_000;
 /** Milliseconds for which a slow sync counts against a serving member with a disk that is idle since. */
 const findingMs = 30_000;
-/** Milliseconds after a stall for which a member on probation is not fed: it would only be evicted again. */
-const stallMemoryMs = 10_000;
 
 /** The evidence against one member; by its id, so that a restart clears nothing. */
 interface Standing {
@@ -44,11 +40,8 @@ interface Standing {
   /** Of the newest slow second. */
   finding: Slowness;
   foundAt: number;
-  /** Good seconds that the member still needs; 0: it is not on probation. */
-  secondsLeft: number;
-  relapses: number;
-  convictedAt: number;
-  stalledAt: number;
+  /** It is running while the member is on probation. Each slow second begins it again. */
+  readonly probation: Backoff;
 }
 
 /** The part of `Heard` (state.ts) that matters here. */
@@ -99,7 +92,7 @@ export class SlowMembers {
       const hangsAlone = isHung && finding.cause === 'disk' && haveSynced(peers);
       const isCertain = hangsAlone || finding.cause === 'pauses';
       // A new member that catches up works harder than the others.
-      const isFair = isServing(own.member) || this.findingOf(own.member.id);
+      const isFair = isServing(own.member) || this.findingOf(own.member.id, now);
       if (isCertain || (isSecond && isFair)) this.#slowSecond(own, finding, isCertain, timing, now);
     }
   }
@@ -110,11 +103,12 @@ export class SlowMembers {
     // An idle disk proves nothing. But a serving member syncs only for writes, and would be named for as long as none comes.
     if (standing.finding.cause === 'disk' && !vitals.syncIsRecent) {
       const isStale = isServing(member) && now - standing.foundAt > findingMs;
-      if (isStale) [standing.score, standing.secondsLeft] = [0, 0];
+      if (isStale) standing.score = 0;
+      else if (standing.probation.leftMs(now) > 0 && !isServing(member))
+        standing.probation.restart(now);
       return;
     }
     standing.score = Math.max(0, standing.score - 1);
-    standing.secondsLeft = Math.max(0, standing.secondsLeft - 1);
   }
 
   #slowSecond(
@@ -124,42 +118,32 @@ export class SlowMembers {
     timing: Timing,
     now: number,
   ) {
-    const never = Number.NEGATIVE_INFINITY;
-    const blank = { score: 0, secondsLeft: 0, relapses: 0, convictedAt: never, stalledAt: never };
-    const standing = this.#standings.get(member.id) ?? { ...blank, finding, foundAt: now };
+    const standing = this.#standings.get(member.id) ?? {
+      ...{ score: 0, finding, foundAt: now },
+      probation: new Backoff(afterSlowness),
+    };
     this.#standings.set(member.id, standing);
     standing.finding = finding;
     standing.foundAt = now;
     standing.score = isCertain ? scoreMax : Math.min(scoreMax, standing.score + 2);
-    if (isCertain || finding.delayMs >= timing.detectionMs) standing.stalledAt = now;
-    if (standing.secondsLeft === 0) {
-      if (standing.score < scoreMax || timing.slowMemberMs === 0) return;
-      standing.relapses = now - standing.convictedAt < relapseMs ? standing.relapses + 1 : 0;
-      standing.convictedAt = now;
-    }
-    standing.secondsLeft =
-      probationSeconds * 2 ** Math.min(standing.relapses, probationDoublingsMax);
+    const { probation, score } = standing;
+    if (probation.leftMs(now) > 0) probation.restart(now);
+    else if (score === scoreMax && timing.slowMemberMs !== 0) probation.fail(now);
   }
 
   /** Has the member been slow for so long that it should leave the chain? */
-  isConvicted(id: string): boolean {
-    return this.isOnProbation(id) && this.#standings.get(id)?.score === scoreMax;
+  isConvicted(id: string, now: number): boolean {
+    return this.heldMs(id, now) > 0 && this.#standings.get(id)?.score === scoreMax;
   }
 
-  /** A member on probation may be fed, but does not join. */
-  isOnProbation(id: string): boolean {
-    return (this.#standings.get(id)?.secondsLeft ?? 0) > 0;
+  /** For how long the member must still be well before it joins (N3). */
+  heldMs(id: string, now: number): number {
+    return this.#standings.get(id)?.probation.leftMs(now) ?? 0;
   }
 
   /** A far member looks well outside the chain, where no write waits for it. */
   mayRelapse(id: string, now: number): boolean {
-    return now - (this.#standings.get(id)?.convictedAt ?? Number.NEGATIVE_INFINITY) < relapseMs;
-  }
-
-  /** Would the member fail to take part in a view in time? */
-  isStalling(id: string, now: number): boolean {
-    const stalledAt = this.#standings.get(id)?.stalledAt ?? Number.NEGATIVE_INFINITY;
-    return this.isOnProbation(id) && now - stalledAt < stallMemoryMs;
+    return this.#standings.get(id)?.probation.hasFailed(now) === true;
   }
 
   pardon(id: string): void {
@@ -167,12 +151,12 @@ export class SlowMembers {
   }
 
   /** For people; undefined if the member is well. */
-  findingOf(id: string): Slowness | undefined {
+  findingOf(id: string, now: number): Slowness | undefined {
     const standing = this.#standings.get(id);
     if (standing === undefined) return undefined;
-    const { score, finding, secondsLeft } = standing;
-    if (score < scoreNamed && secondsLeft === 0) return undefined;
-    return { ...finding, probationSeconds: secondsLeft };
+    const probationSeconds = Math.ceil(this.heldMs(id, now) / 1_000);
+    if (standing.score < scoreNamed && probationSeconds === 0) return undefined;
+    return { ...standing.finding, probationSeconds };
   }
 }
 

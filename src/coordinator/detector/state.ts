@@ -3,7 +3,7 @@ import { type Peak, peakOf } from '../../base/peak.js';
 import type { Timing } from '../../base/timing.js';
 import type { NodeHeartbeat, View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { RegistryState } from '../registry/registry-state.js';
-import type { Flaps } from './flapping.js';
+import { Losses } from './losses.js';
 import { type HeardProgress, nothingHeard } from './older-copy.js';
 import { detectionPatienceMs, emptyPace, noteMistake, type Pace } from './patience.js';
 import { Probes } from './probes.js';
@@ -57,10 +57,9 @@ export interface DetectorState {
   survivorSince: number | undefined;
   /** When the disks of the serving members were last seen to fill together. */
   filledAt: number;
-  /** How often nodes have lost their places. */
-  readonly flaps: Flaps;
-  /** By id: how often a node was fed by the present serving members, and did not come to serve. */
-  readonly failedJoins: Map<string, number>;
+  readonly losses: Losses;
+  /** At the leader: host:port of the coordinators that answer it. */
+  answering: readonly string[];
   readonly slow: SlowMembers;
   /** The progress that serving members have reported. */
   readonly progress: HeardProgress;
@@ -77,8 +76,8 @@ export function emptyDetector(now: number): DetectorState {
     suspected: new Map(),
     survivorSince: undefined,
     filledAt: Number.NEGATIVE_INFINITY,
-    flaps: new Map(),
-    failedJoins: new Map(),
+    losses: new Losses(now),
+    answering: [],
     slow: new SlowMembers(),
     progress: nothingHeard(),
   };

@@ -1,4 +1,3 @@
-import type { Timing } from '../../base/timing.js';
 import {
   type Member,
   MemberState,
@@ -6,119 +5,59 @@ import {
   type NodeStatus,
   type View,
 } from '../../gen/keychaindb/v1/coordinator.js';
-import { fedOf, isServing, mayReinstate, servingOf } from '../../model/view.js';
-import type { RegistryState } from '../registry/registry-state.js';
-import { heldForMs } from './flapping.js';
+import { fedOf, isFed, isServing, mayReinstate } from '../../model/view.js';
+import { obstaclesOf } from './admission.js';
+import type { Facts } from './facts.js';
 import { releaseOf } from './legacy.js';
-import { copiesToKeep } from './limits.js';
-import { type DetectorState, hasJustStarted, isHeard, patientTiming } from './state.js';
-import { isIntact, isOfLineage, lacksRoom, olderCopy, readsRecords } from './stores.js';
+import type { DetectorState } from './state.js';
+import { isIntact } from './stores.js';
 
 /**
- * The view for people: silent members that don't serve are OFFLINE, and serving members are LASTSRV if all of them are silent. Just
- * after a start, silent members keep their state.
+ * The view for people: silent members that don't serve are OFFLINE, and serving members are LASTSRV if all of them are silent. A full
+ * member that catches up outside the chain is SYNCING.
+ * @param isEarly silence is no evidence until living nodes have had time to connect: LASTSRV would advise people to give up data
  */
-export function shownView(
-  registry: RegistryState,
-  detector: DetectorState,
-  timing: Timing,
-  now: number,
-): View {
-  const { view } = registry;
-  const patient = patientTiming(view, detector, timing, now);
-  const hears = (m: Member): boolean => isHeard(detector, m, patient, now);
-  const isServed = view.members.some((m) => isServing(m) && hears(m));
-  // Silence is no evidence until living nodes have had time to connect: LASTSRV would advise people to give up data.
-  const isEarly = hasJustStarted(detector, timing, now);
+export function shownView(facts: Facts, isEarly: boolean): View {
+  const { view, hears, isServed } = facts;
   const shown = (m: Member): Member => {
     if (isEarly && !hears(m)) return m;
-    if (isServing(m)) {
-      return isServed ? m : { ...m, state: MemberState.LASTSRV };
-    }
+    if (isServing(m)) return isServed ? m : { ...m, state: MemberState.LASTSRV };
     if (!hears(m)) return { ...m, state: MemberState.OFFLINE };
     if (m.state !== MemberState.WAITING) return m;
-    return { ...m, note: whyWaits(registry, detector, patient, now, m) };
+    const hasSource = !m.spare && isServed && !!facts.beatOf(m)?.replica?.source;
+    const isCopying = hasSource && !m.drained && !facts.isCurrent(m);
+    return isCopying ? { ...m, state: MemberState.SYNCING } : { ...m, note: whyWaits(m, facts) };
   };
   return { ...view, members: view.members.map(shown), others: view.others.map(shown) };
 }
 
-function whyWaits(
-  registry: RegistryState,
-  detector: DetectorState,
-  patient: Timing,
-  now: number,
-  member: Member,
-): string {
-  const { id, drained, spare } = member;
-  const { view } = registry;
-  const held = heldForMs(detector.flaps, id, now);
-  const serving = servingOf(view);
-  if (drained) return 'drained: it is admitted when it is restarted, or added again';
-  if (held > 0 && serving.length >= copiesToKeep(view)) {
-    const times = detector.flaps.get(id)?.times ?? 0;
-    return `it lost its place ${times} times: held back for ${Math.ceil(held / 1_000)} s`;
-  }
-  if (spare && view.members.length >= view.length) return 'a spare: the chain is long enough';
-  return whyNotFed(registry, detector, patient, now, member);
-}
-
-/** Why a waiting member that is heard isn't fed yet; '' if nothing is in its way. */
-export function whyNotFed(
-  registry: RegistryState,
-  state: DetectorState,
-  timing: Timing,
-  now: number,
-  member: Member,
-): string {
-  const { view } = registry;
-  if (!readsRecords(state, member, view)) {
-    return `its program is older than records of the chain: start ${member.id} with the program of the other nodes`;
-  }
-  const serving = servingOf(view);
-  const fed = fedOf(view);
-  if (serving.length > 0 && !serving.some((m) => isHeard(state, m, timing, now))) {
-    const why = mayReinstate(view, member) ? olderCopy(registry, state, member) : '';
-    return why === ''
-      ? 'no serving node is heard that could feed it'
-      : `its store is an older copy: ${why}`;
-  }
-  if (!isOfLineage(state, member, view.lineage)) {
-    return 'its store is from before the chain was recovered: it is emptied first';
-  }
-  if (lacksRoom(state, member, view)) return 'its disk is short of space';
-  if (fed !== undefined) return `${fed.id} catches up first`;
-  const isPart = state.heard.get(member.id)?.beat.incomplete === true;
-  return isPart ? 'its store holds a part of a snapshot: it gets a whole one' : '';
+/** Why a waiting node that is heard does not join; '' if it is about to. */
+export function whyWaits(node: Member, facts: Facts): string {
+  const fed = fedOf(facts.view);
+  return obstaclesOf(node, facts)[0]?.why ?? (fed === undefined ? '' : `${fed.id} joins first`);
 }
 
 /** Why an operator may not give up the serving members and go on with this one alone; '' if that is allowed. */
-export function whyNotRecovered(
-  registry: RegistryState,
-  state: DetectorState,
-  timing: Timing,
-  now: number,
-  id: string,
-): string {
-  const { view } = registry;
-  const serving = servingOf(view);
+export function whyNotRecovered(facts: Facts, id: string): string {
+  const { view, state, serving, hears, unproven } = facts;
   const isDone = view.lineage > 1 && serving.length === 1 && serving[0]?.id === id;
-  const living = serving.filter((m) => isHeard(state, m, timing, now));
+  const living = unproven && facts.olderCopy(unproven) ? [] : serving.filter(hears);
   if (living.length > 0 && !isDone) {
     return `${living.map((m) => m.id).join(' and ')} serves and is heard: nothing has to be given up`;
   }
   // A newer process on the store of a serving member goes on by itself (R10), unless the store isn't whole.
-  const back = [...view.others, ...view.members.filter((m) => !serving.includes(m))].find(
+  const back = [...view.others, ...view.members.filter(isFed)].find(
     (m) =>
-      isHeard(state, m, timing, now) &&
+      hears(m) &&
       isIntact(state, m, view.lineage) &&
       mayReinstate(view, m) &&
-      olderCopy(registry, state, m) === '',
+      facts.olderCopy(m) === '',
   );
   if (back !== undefined)
     return `${back.id} has come back with its store: the chain goes on with it`;
   const member = view.others.find((m) => m.id === id);
   if (member === undefined || member.state !== MemberState.WAITING) return '';
-  if (!isHeard(state, member, timing, now)) return `${id} is not heard: start it first`;
+  if (!hears(member)) return `${id} is not heard: start it first`;
   return isIntact(state, member, view.lineage)
     ? ''
     : `the store of ${id} is not whole: name another node, or restore a backup`;
@@ -158,6 +97,6 @@ export function nodesHeard(state: DetectorState, view: View, now: number): reado
     idleMs: isIdle(beat) ? idleMs : 0,
     vitals: beat.vitals,
     replica: beat.replica,
-    slow: state.slow.findingOf(beat.id),
+    slow: state.slow.findingOf(beat.id, now),
   }));
 }

@@ -1,8 +1,6 @@
 import type { Member, View } from '../../gen/keychaindb/v1/coordinator.js';
 import { isServing, servingOf } from '../../model/view.js';
-import type { RegistryState } from '../registry/registry-state.js';
 import { copiesToKeep } from './limits.js';
-import { whyOlderCopy } from './older-copy.js';
 import type { DetectorState } from './state.js';
 
 /* What heartbeats say of the store of a node. */
@@ -10,12 +8,6 @@ import type { DetectorState } from './state.js';
 /** Can this node's program read all records that the chain's log may hold? */
 export function readsRecords({ heard }: DetectorState, { id }: Member, { records }: View): boolean {
   return (heard.get(id)?.beat.records ?? 0) >= records;
-}
-
-/** R10: why the member's store is an older copy of one that served; '' if the store is complete. */
-export function olderCopy(registry: RegistryState, state: DetectorState, { id }: Member): string {
-  const beat = state.heard.get(id)?.beat;
-  return beat === undefined ? '' : whyOlderCopy(registry, state.progress, beat);
 }
 
 /**
@@ -28,16 +20,6 @@ export function lacksRoom(state: DetectorState, member: Member, view: View): boo
     roomShareOf(state, member) < 1 / 8 &&
     view.members.filter(hasPlenty).length >= copiesToKeep(view)
   );
-}
-
-/** R31: would the chain's data fill the member's disk? Then each attempt to join costs a serving member a transfer, and fails. */
-export function isTooSmall(
-  { heard }: DetectorState,
-  { id }: Member,
-  serving: readonly Member[],
-): boolean {
-  const { diskFreeBytes = Infinity, dataBytes: own = 0 } = heard.get(id)?.beat.vitals ?? {};
-  return serving.some((m) => (heard.get(m.id)?.beat.vitals?.dataBytes ?? 0) > diskFreeBytes + own);
 }
 
 /** Do the disks of the serving members fill together? */

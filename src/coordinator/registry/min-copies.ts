@@ -1,5 +1,5 @@
 import type { EligibleStore, View } from '../../gen/keychaindb/v1/coordinator.js';
-import { isShort, servingOf } from '../../model/view.js';
+import { isShort, levelOfFollowers, nodesOf, servesIn, servingOf } from '../../model/view.js';
 
 /*
  * The minimum of copies (C1), and the stores that stay eligible while a view is short (C4).
@@ -10,21 +10,27 @@ import { isShort, servingOf } from '../../model/view.js';
 
 /** The record level from which on every process obeys a minimum. */
 export const levelOfMinCopies = 3;
-/** With fewer servers the loss of one ends the quorum anyway. */
-export const serversForMinimum = 3;
+
+/** Older releases let one of two servers go on alone. */
+export function serversForMinimum({ records }: View): number {
+  return records < levelOfFollowers ? 3 : 2;
+}
 
 /** The number of nodes that are meant to serve: the full members, and the spares that the chain's length has room for. */
-export function intendedMembers({ members, others, length }: View): number {
-  const all = [...members, ...others];
-  const count = (nodes: typeof all): number => new Set(nodes.map(({ id }) => id)).size;
-  return Math.max(count(all.filter(({ spare }) => !spare)), Math.min(length, count(all)));
+export function intendedMembers(view: View, all = nodesOf(view)): number {
+  return Math.max(all.filter(({ spare }) => !spare).length, Math.min(view.length, all.length));
 }
 
 /** The minimum that the view gets as soon as so many members serve. Only an operator's command lowers it. */
 export function targetCopies(view: View): number {
-  const members = intendedMembers(view);
-  if (view.minCopiesOverride !== undefined) return Math.min(view.minCopiesOverride, members);
-  return view.ofServers === true && members >= serversForMinimum ? Math.floor(members / 2) + 1 : 1;
+  const { minCopiesOverride, ofServers } = view;
+  if (minCopiesOverride !== undefined) return Math.min(minCopiesOverride, intendedMembers(view));
+  // A node that has never had a copy can't have lost one, so it does not raise the number that a write needs.
+  const members = intendedMembers(
+    view,
+    nodesOf(view).filter(({ isNew }) => isNew !== true),
+  );
+  return ofServers === true && members >= serversForMinimum(view) ? Math.floor(members / 2) + 1 : 1;
 }
 
 /** Gives the next view its minimum and its eligible stores. Every change of the view passes through here. */
@@ -33,7 +39,15 @@ export function withMinCopies(before: View, next: View): View {
   const view = count > 1 ? { ...withoutMinCopies(next), minCopies: count } : withoutMinCopies(next);
   if (!isShort(view)) return view;
   const isNewChain = before.members.length === 0 || before.eligible?.isNewChain === true;
-  return { ...view, eligible: { stores: eligibleAfter(before, view), isNewChain } };
+  const hasNewHead = !servingOf(view).some((member) => servesIn(before, member));
+  const isReinstated = view.records >= levelOfFollowers && (hasNewHead || mayBeReinstated(before));
+  const eligible = { stores: eligibleAfter(before, view), isNewChain };
+  return { ...view, eligible: isReinstated ? { ...eligible, isReinstated } : eligible };
+}
+
+/** R10: may the members of this short view stem from a reinstated store? An older view does not say. */
+export function mayBeReinstated({ eligible, records }: View): boolean {
+  return eligible !== undefined && (eligible.isReinstated === true || records < levelOfFollowers);
 }
 
 /** For a view that goes on from one store. The minimum rises again as members join. */

@@ -1,5 +1,6 @@
 import { noBytes } from '../../base/bytes.js';
 import {
+  type Eviction,
   type Member,
   type MemberName,
   RegistrySnapshot,
@@ -48,6 +49,8 @@ export interface RegistryEvent {
   readonly view: View;
   /** The process that was registered. */
   readonly registered?: MemberName;
+  /** The members that have lost their places with this view, unless an operator has asked for that. */
+  readonly evicted?: readonly Pick<Eviction, 'id' | 'cause' | 'evidence'>[];
   /** The progress that was noted. */
   readonly progress?: Progress;
 }

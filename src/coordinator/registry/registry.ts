@@ -20,7 +20,14 @@ import {
   type SetMinCopiesRequest,
   type View,
 } from '../../gen/keychaindb/v1/coordinator.js';
-import { isFed, isServing, isShort, mayReinstate, servingOf } from '../../model/view.js';
+import {
+  isFed,
+  isServing,
+  isShort,
+  levelOfFollowers,
+  mayReinstate,
+  servingOf,
+} from '../../model/view.js';
 import { mayShareAddress } from './member-name.js';
 import { intendedMembers, withMinCopies } from './min-copies.js';
 import {
@@ -61,9 +68,12 @@ export function decide(state: RegistryState, { command }: RegistryCommand): Regi
     case 'noteServers':
       return state.view.ofServers === true ? isSo : changed(state, { ofServers: true });
     case 'register':
-      return register(state, command.value);
+      return evicting(state, register(state, command.value), {
+        cause: 'restarted',
+        evidence: restartEvidence,
+      });
     case 'changeView':
-      return changeView(state, command.value);
+      return evicting(state, changeView(state, command.value), command.value);
     case 'raiseRecords':
       return raiseRecords(state, command.value);
     case 'noteProgress':
@@ -119,9 +129,29 @@ function changed(
 function left(state: RegistryState, id: string, change: Partial<View>): RegistryDecision {
   const { view } = state;
   const next = withMinCopies(view, { ...view, ...change });
-  if (!isShort(next) || !servingOf(view).some((m) => m.id === id)) return changed(state, change);
-  const message = `a write needs ${next.minCopies} copies, and without ${id} the chain has ${servingOf(next).length}: bring another member back first, or lower the minimum with \`keychaindb chain min-copies\``;
+  const [{ minCopies = 1 }, { length }] = [next, servingOf(next)];
+  if (length >= minCopies || !servingOf(view).some((m) => m.id === id))
+    return changed(state, change);
+  const message =
+    length === 0
+      ? `${id} is the last member that serves: without it the data is gone; add another one first`
+      : `a write needs ${minCopies} copies, and without ${id} the chain has ${length}: bring another member back first, or lower the minimum with \`keychaindb chain min-copies\``;
   return refused('LAST_SERVING', message);
+}
+
+export const restartEvidence = 'it has started again';
+
+/** Names the members that a decision has taken out of the chain. Older leaders give no cause. */
+function evicting(
+  { view }: RegistryState,
+  decision: RegistryDecision,
+  { cause = 'unknown', evidence = '' }: Pick<ChangeView, 'cause' | 'evidence'>,
+): RegistryDecision {
+  const events = decision.events.map((event) => {
+    const gone = view.members.filter(({ id }) => !event.view.members.some((m) => m.id === id));
+    return { ...event, evicted: gone.map(({ id }) => ({ id, cause, evidence })) };
+  });
+  return { ...decision, events };
 }
 
 /** The registry is already as requested: a repeated command succeeds, and changes nothing. */
@@ -167,6 +197,8 @@ function addMember(state: RegistryState, command: AddMemberRequest): RegistryDec
   const added: Member = {
     ...{ id, incarnation: 0, address, state: MemberState.OFFLINE, storeId: noBytes },
     ...{ drained: false, spare, note: '', since: 0 },
+    // The founders count at once, so that the first write has its copies.
+    ...(state.view.records >= levelOfFollowers && members.length > 0 && { isNew: true }),
   };
   return changed(state, { others: [...others, added] });
 }
@@ -180,12 +212,6 @@ function removeMember(state: RegistryState, command: RemoveMemberRequest): Regis
       : refused('MEMBER_NOT_FOUND', `${id} is not a member of the chain`);
   }
   if (isStale(state, expectedEpoch)) return stale(state, expectedEpoch);
-  if (isOnlyServing(members, id)) {
-    return refused(
-      'LAST_SERVING',
-      `${id} is the last member that serves: without it the data is gone; add another one first`,
-    );
-  }
   const stays = (m: Member): boolean => m.id !== id;
   return left(state, id, { members: members.filter(stays), others: others.filter(stays) });
 }
@@ -201,12 +227,6 @@ function drainMember(state: RegistryState, command: DrainMemberRequest): Registr
   }
   if (member === undefined && waiting?.drained === true) return isSo;
   if (isStale(state, expectedEpoch)) return stale(state, expectedEpoch);
-  if (isOnlyServing(members, id)) {
-    return refused(
-      'LAST_SERVING',
-      `${id} is the last member that serves: without it nobody does; add another one first`,
-    );
-  }
   const drained = others.map((m) => (m === waiting ? { ...m, drained: true } : m));
   if (member !== undefined && waiting === undefined) {
     drained.push({ ...member, state: MemberState.OFFLINE, drained: true });
@@ -348,6 +368,8 @@ function register(state: RegistryState, command: RegisterIncarnation): RegistryD
     drained: known.drained && command.process > 0 && command.process <= known.incarnation,
     spare: known.spare,
     ...(command.zone !== undefined && { zone: command.zone }),
+    ...(command.nonce !== undefined && { nonce: command.nonce }),
+    ...(known.isNew === true && { isNew: true }),
     note: '',
   };
   const isLeft = keepsPlace || isOnlyServing(members, id);
@@ -424,7 +446,12 @@ function advance(
   if (member === undefined || member.state !== from) {
     return refused('MEMBER_NOT_FOUND', `${name.id} is not in that state`);
   }
-  return changed(state, { members: members.map((m) => (m === member ? { ...m, state: to } : m)) });
+  const next = to === MemberState.JOINING ? { ...member, state: to } : asServing(member);
+  return changed(state, { members: members.map((m) => (m === member ? next : m)) });
+}
+
+function asServing({ isNew: _, ...member }: Member): Member {
+  return { ...member, state: MemberState.SERVING, drained: false };
 }
 
 /** R10: makes a member with a SERVING or eligible store the only SERVING member; or begins a new chain with a member. */
@@ -446,7 +473,7 @@ function aloneIn({ members, others }: View, member: Member): Pick<View, 'members
     .filter((m) => !others.some((o) => o.id === m.id))
     .map((m) => ({ ...m, state: MemberState.OFFLINE }));
   return {
-    members: [{ ...member, state: MemberState.SERVING, drained: false }],
+    members: [asServing(member)],
     others: [...others.filter((m) => m !== member), ...gone],
   };
 }

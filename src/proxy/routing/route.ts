@@ -1,5 +1,5 @@
 import type { Member, View } from '../../gen/keychaindb/v1/coordinator.js';
-import { isServing, servingOf, sparesOf } from '../../model/view.js';
+import { followersOf, isServing, servingOf } from '../../model/view.js';
 
 /** The facts about a node that routing needs. */
 export interface NodeHealth {
@@ -23,7 +23,7 @@ export function isKnown({ members, others }: View, name: string): boolean {
 
 /** The nodes that are fed and do not serve. They answer strong reads while they are current, and else refuse them at once (R33). */
 export function replicasOf(view: View): readonly Member[] {
-  return [...view.members.filter((m) => !isServing(m)), ...sparesOf(view)];
+  return [...view.members.filter((m) => !isServing(m)), ...followersOf(view)];
 }
 
 /**

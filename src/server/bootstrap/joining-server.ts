@@ -10,6 +10,7 @@ import { verbsOf } from '../host.js';
 import { probeOwnAddress } from '../reachable.js';
 import { WaitReason } from '../waiting.js';
 import { openFolder, type Starting } from './inspect.js';
+import { coordinatorsMax } from './intent.js';
 import { type ClusterFacts, type Joiner, type JoiningStep, joiningStep } from './joining.js';
 
 /* The shell of joining.ts for `--cluster`: it asks the cluster, and carries the steps out. */
@@ -18,10 +19,18 @@ import { type ClusterFacts, type Joiner, type JoiningStep, joiningStep } from '.
 const askMs = 4_000;
 /** Milliseconds between two tries of a server that runs. */
 const pauseMs = 250;
+/** Milliseconds between two looks for a free vote. */
+const freeVoteMs = 1_000;
 
 /** The roles of a server that has started. */
 export interface RunningRoles {
-  readonly node: { readonly id: string; readonly serving$: Observable<boolean> };
+  readonly node: {
+    readonly id: string;
+    readonly serving$: Observable<boolean>;
+    readonly isFullMember: boolean;
+    /** host:port of the coordinators, as they were announced last. */
+    readonly announced: readonly string[];
+  };
   readonly coordinator:
     | { readonly id: string; readonly raft: RaftHandle; readonly coordinator: CoordinatorHandle }
     | undefined;
@@ -34,7 +43,11 @@ export interface RunningRoles {
 export async function takeJoiningStep(
   server: Starting,
   admin: ClusterVerbs,
-  roles?: Pick<RunningRoles, 'node' | 'coordinator'> & { isOver(): boolean },
+  roles?: Pick<RunningRoles, 'node' | 'coordinator'> & {
+    isOver(): boolean;
+    /** Any other step is not taken. */
+    readonly only?: JoiningStep['type'];
+  },
 ): Promise<JoiningStep & { readonly coordinators: readonly string[] }> {
   const id = roles?.node.id ?? server.id;
   const coordinator = roles?.coordinator?.id;
@@ -44,7 +57,8 @@ export async function takeJoiningStep(
     const own = { ...joinerOf(server), id, isRunning, coordinator };
     const step = joiningStep(own, facts);
     const coordinators = facts.group.members.map((member) => member.address);
-    if (roles?.isOver() === true) return { type: 'wait', why: '', coordinators };
+    if (roles?.isOver() === true || (roles?.only ?? step.type) !== step.type)
+      return { type: 'wait', why: '', coordinators };
     if (isRunning ? step.type === 'addCoordinator' : step.type !== 'wait') {
       const answering = facts.group.members.filter((member) =>
         facts.coordinators.some((each) => each.id === member.id && each.answered),
@@ -135,6 +149,28 @@ export async function completeMembership(
       life$.next({ type: 'VoteLost', coordinator: roles.coordinator?.id ?? id, cause: 'removed' });
       return () => server.keeper.resetVote(dirs.coordinator);
     }
+  }
+  return undefined;
+}
+
+/**
+ * A full member without a vote takes one that becomes free. Resolves when the roles must restart for it, or stop anyway. A server that
+ * does not serve takes no step, so a removal holds.
+ */
+export async function takeFreeVote(
+  server: Starting,
+  roles: RunningRoles,
+): Promise<(() => Promise<void>) | undefined> {
+  const { node, isStopping } = roles;
+  for (; !isStopping(); await pause(server.host.clock, freeVoteMs)) {
+    if (node.announced.length >= coordinatorsMax || !node.isFullMember) continue;
+    const admin = verbsOf(node.announced, server.host);
+    const step = await takeJoiningStep(server, admin, {
+      ...roles,
+      isOver: isStopping,
+      only: 'addCoordinator',
+    });
+    if (step.type === 'addCoordinator') return () => storeVote(server, step.name);
   }
   return undefined;
 }

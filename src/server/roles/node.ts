@@ -34,6 +34,7 @@ import { everyoneIn, sameName, servesIn } from '../../model/view.js';
 import type { Method } from '../../rpc/method.js';
 import { retriedVerbs } from '../../rpc/retry/cluster-verbs.js';
 import type { Span } from '../../telemetry/span.js';
+import { describeEviction } from '../../telemetry/view-spans.js';
 import type { NodeConfig, ServerConfig } from '../config.js';
 import { type Host, verbsOf } from '../host.js';
 import { type AcceptsCluster, ownCoordinators } from '../stored-cluster.js';
@@ -78,6 +79,7 @@ export class NodeRole {
   /** The present incarnation has caught up, and has synced the commits until then. */
   #hasSyncedCommits = false;
   #isStopping = false;
+  #evictedEpoch = 0;
   readonly #clusterClock: ClusterClock;
   /** host:port of the coordinators, as they were announced last. The data directory has them, or gets them. */
   #announced: readonly string[];
@@ -125,6 +127,10 @@ export class NodeRole {
   get isServing(): boolean {
     const { active, self, removed } = this.#current?.state ?? {};
     return active !== undefined && self !== undefined && !removed && servesIn(active, self);
+  }
+
+  get isFullMember(): boolean {
+    return this.#current !== undefined && this.isServing && !isSpare(this.#current.state);
   }
 
   /** It serves in the chain, or is a spare that answers strong reads. */
@@ -233,7 +239,8 @@ export class NodeRole {
     const incarnation = await folder.nextIncarnation(this.#host.clock.wall(), above);
     this.#firstIncarnation ??= incarnation;
     const { id, storeId } = folder;
-    const identity = { id, storeId, address, incarnation, process: this.#firstIncarnation, zone };
+    const [nonce, process] = [this.#host.random.bytes(8), this.#firstIncarnation];
+    const identity = { id, storeId, nonce, address, incarnation, process, zone };
     const started = await this.#host.observer?.nodeStarts(opened);
     const handle = await startNode(this.#optionsOf(identity, opened)).catch((error: unknown) => {
       if (!isDamage(error)) throw error;
@@ -275,7 +282,10 @@ export class NodeRole {
       network.dialer(CoordinatorService.heartbeat),
       accepts,
       ({ view }) => view,
-      (push) => this.#storeContact(push),
+      (push) => {
+        this.#storeContact(push);
+        this.#logEviction(push);
+      },
     );
     return {
       ...tuning,
@@ -313,8 +323,23 @@ export class NodeRole {
     };
   }
 
+  get announced(): readonly string[] {
+    return this.#announced;
+  }
+
   get #coordinators(): readonly string[] {
     return [...new Set([...this.#plan.coordinators, ...this.#announced])];
+  }
+
+  /** Each coordinator sends the cause, and does so again to each incarnation. */
+  #logEviction({ eviction }: CoordinatorPush): void {
+    if (eviction === undefined || eviction.epoch <= this.#evictedEpoch) return;
+    const { epoch, cause } = eviction;
+    this.#evictedEpoch = epoch;
+    this.#host.telemetry.log.info(
+      { epoch, cause },
+      `in epoch ${epoch} it was ${describeEviction(eviction)}`,
+    );
   }
 
   /** The coordinators that the flags name may all be retired by the next start. */

@@ -37,7 +37,7 @@ import {
 import { meetMethod } from '../bootstrap/empty-server.js';
 import { directoriesFor, inspect, type Starting } from '../bootstrap/inspect.js';
 import { intentOf } from '../bootstrap/intent.js';
-import { completeMembership } from '../bootstrap/joining-server.js';
+import { completeMembership, takeFreeVote } from '../bootstrap/joining-server.js';
 import type { ProxyConfig, ServerConfig } from '../config.js';
 import { type Addresses, type Host, hostOfRole, type ProcessHost } from '../host.js';
 import { evolveLife, lifeMetrics, logLife, removalNotice, uneventfulLife } from '../life-events.js';
@@ -325,7 +325,7 @@ class Server {
     this.#served$.subscribe(() => this.#ending$.next({ leaves, between }));
   }
 
-  /** R35: a server with `--cluster` completes its membership. If it is removed later, it stays out until its next start. */
+  /** R35: a server with `--cluster` completes and keeps its membership. If it is removed later, it stays out until its next start. */
   async #keepMembership(): Promise<void> {
     const [node, coordinator] = [this.#node, this.#coordinator];
     if (!this.#own.isAutomatic || node === undefined) return;
@@ -333,8 +333,11 @@ class Server {
     const roles = { node, coordinator, coordinators: this.#coordinators, isStopping };
     const between = await completeMembership(this.#own, roles);
     if (between !== undefined) this.#restart(between, true);
-    else if (coordinator === undefined) this.#awaitsVote$.next(isStopping());
-    else {
+    else if (coordinator === undefined) {
+      this.#awaitsVote$.next(isStopping());
+      const withVote = await takeFreeVote(this.#own, roles);
+      if (withVote !== undefined) this.#restart(withVote, true);
+    } else {
       await coordinator.raft.removed;
       await pause(this.#host.clock, removedExitMs);
       this.#restart(() => this.#stayOut());

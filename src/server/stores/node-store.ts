@@ -210,6 +210,7 @@ export class NodeStore {
       index:
         isSound && !state.incomplete ? Math.min(ledger.synced.index, ledger.watermark.index) : 0,
       hasServed: state.servedEpoch > 0,
+      isFed: state.up?.heard === true,
       isSurvivor: view !== undefined && isSurvivor(view, self),
       isDisputed,
       isRefill: this.#isRefill,
@@ -226,7 +227,7 @@ function hasNoData({ incomplete, ledger, servedEpoch }: NodeState): boolean {
 
 /** By the rule with which the coordinators keep a node out (R31). */
 function isLowOnSpace(state: NodeState | undefined): boolean {
-  if (state?.seen === undefined || state.replica.isCurrent) return false;
+  if (state?.seen === undefined) return false;
   const { reading, diskRoomBytes = Infinity } = state.space;
   return diskRoomBytes <= (reading.disk?.freeBytes ?? 0) / 8;
 }

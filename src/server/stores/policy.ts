@@ -112,6 +112,7 @@ export interface StoreInUse {
   /** Of the newest entry that is committed and synced here; 0 during a state transfer. */
   readonly index: number;
   readonly hasServed: boolean;
+  readonly isFed?: boolean;
   /** The chain may have to go on from this store (R10, C4). */
   readonly isSurvivor: boolean;
   readonly isDisputed: boolean;
@@ -196,8 +197,9 @@ function mayDiscard({ id, store, view, disk }: Upkeep, { vitals }: NodeStatus): 
   if (store.isSurvivor || store.isDisputed || !isOfLineage(store.origin, view)) return false;
   // If the first resync has filled the disk again, a second one would, too.
   if (store.isRefill) return false;
-  // A SYNCING store that has served is fed, and so gets the deletions.
-  if (store.hasServed && view?.members.some((member) => member.id === id)) return false;
+  // A store that has served and is fed gets the deletions.
+  const isFed = store.isFed === true || view?.members.some((member) => member.id === id);
+  if (store.hasServed && isFed) return false;
   return fits(vitals.dataBytes, { ...disk, freeBytes: disk.freeBytes + store.bytes });
 }
 

@@ -12,7 +12,7 @@ import { isConfirmed, nextTicket } from '../../../src/chain/protocol/replica-rea
 import { startState } from '../../../src/chain/protocol/start.js';
 import type { NodeIdentity, NodeState } from '../../../src/chain/protocol/state.js';
 import { upMessage } from '../../../src/chain/protocol/upstream.js';
-import { isSpareIn, syncsFrom } from '../../../src/chain/protocol/views.js';
+import { followsIn, syncsFrom } from '../../../src/chain/protocol/views.js';
 import { revisionOfBase } from '../../../src/chain/store/base.js';
 import type { FollowDown } from '../../../src/gen/keychaindb/v1/chain.js';
 import type { LeaseStatus } from '../../../src/gen/keychaindb/v1/kv.js';
@@ -303,7 +303,7 @@ export class PureNode {
     const { self, seen } = this.state;
     const follower = this.#dialer(link);
     if (follower === undefined || seen === undefined || this.linkFrom(follower) !== link) return;
-    if (!isSpareIn(seen, follower) && !syncsFrom(seen, follower, self)) return;
+    if (!followsIn(seen, follower) && !syncsFrom(seen, follower, self)) return;
     this.#send(around, follower, 'closed', ({ state: { up } }, now) => {
       const dial = up !== undefined && sameName(up.to, self) ? up.dial : 0;
       return { type: 'UpLinkClosed', dial, now };

@@ -785,6 +785,8 @@ export const bugs: readonly Bug[] = [
       must(m4.ask() === 'admitted', 'm2 and m3 do not know m4');
       // The group checks that a leader has E, if E was acknowledged.
       group.elect('m2');
+      // m4 has restarted, so the first round only waits for the others.
+      group.elect('m2');
       must(group.leader?.id === 'm2', 'they are a majority of the founders');
     },
   },

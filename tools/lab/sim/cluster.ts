@@ -1,7 +1,12 @@
 import { KeychainError } from '../../../src/base/errors.js';
 import { type Timing, timingDefault } from '../../../src/base/timing.js';
-import { heldMsMax } from '../../../src/coordinator/detector/limits.js';
+import { afterEviction } from '../../../src/coordinator/detector/limits.js';
 import { WatchService } from '../../../src/gen/etcdserverpb/watch.js';
+import {
+  ChainService,
+  type FollowDown,
+  type FollowUp,
+} from '../../../src/gen/keychaindb/v1/chain.js';
 import { KVService } from '../../../src/gen/keychaindb/v1/kv.js';
 import { servingOf } from '../../../src/model/view.js';
 import { type ClusterVerbs, retriedVerbs } from '../../../src/rpc/retry/cluster-verbs.js';
@@ -28,6 +33,7 @@ import { SimProcess } from './process.js';
 import { Programs } from './programs.js';
 import { type Alteration, holdsAltered } from './right-findings.js';
 import { Schedule } from './schedule.js';
+import { slowCopies } from './slow-links.js';
 import { slowReaders } from './slow-reader.js';
 import { Spans } from './spans.js';
 import { TinyResponseMemory } from './tiny-budget.js';
@@ -46,7 +52,7 @@ const timings: readonly Timing[] = [
 ];
 
 /** Simulated milliseconds within which a cluster without faults must get anything done. The last node may be held back. */
-const livenessMs = 60_000 + heldMsMax;
+const livenessMs = 60_000 + afterEviction.maxMs;
 
 /** A machine, or one of its roles. */
 type Named = Pick<Machine, 'id'>;
@@ -83,6 +89,8 @@ export class SimCluster {
   /** Clocks run wrong by up to this part. */
   readonly drift: number;
   readonly #usurped: SimProcess[] = [];
+  /** The ids of the nodes whose copies take long. */
+  readonly slowCopies = new Set<string>();
   /** The error that ended a process; the first one ends the run. */
   failure: unknown;
   /** False: supervisors restart processes, and nobody does anything else. */
@@ -319,9 +327,14 @@ export class SimCluster {
     return host;
   }
 
-  /** Checks the answers of nodes, and lets watches be read slowly. */
+  /** Checks the answers of nodes, and slows down watches and copies. */
   #wrapped(id: string, path: string, accept: Acceptor<never, never>): Acceptor<never, never> {
     if (path === KVService.session.path) return this.answers.watch(id, accept);
+    if (path === ChainService.follow.path) {
+      const gapMsOf = (to: string): number =>
+        this.slowCopies.has(to) ? 0.7 * this.timing.detectionMs : 0;
+      return slowCopies(accept as Acceptor<FollowDown, FollowUp>, this.schedule, gapMsOf);
+    }
     if (path !== KVService.watch.path && path !== WatchService.watch.path) return accept;
     const slowed = (): void => this.coverage.count('watches read slowly');
     return slowReaders(accept, this.schedule, this.random.fork(), slowed);

@@ -32,7 +32,7 @@ export function checkMinimumChange(before: View, after: View, coverage: Coverage
   check(!isDrained, 'copies', 'no drain leaves a view short', facts);
 }
 
-/** For a healed cluster: three or more servers need a majority of the copies, and separate nodes one. */
+/** For a healed cluster: two or more servers need a majority of the copies, and separate nodes one. */
 export function checkDefaultMinimum(view: View | undefined, machines: readonly Machine[]): void {
   if (view === undefined || view.minCopiesOverride !== undefined) return;
   const { minCopies = 1 } = view;
@@ -41,6 +41,6 @@ export function checkDefaultMinimum(view: View | undefined, machines: readonly M
   const facts = { minCopies, members: members.length };
   if (serving.some(({ isServer }) => !isServer))
     check(minCopies === 1, 'copies', 'separate nodes serve while one is left', facts);
-  else if (members.filter(({ raft }) => raft !== undefined).length >= 3)
+  else if (members.filter(({ raft }) => raft !== undefined).length >= 2)
     check(2 * minCopies > members.length, 'copies', 'a write needs a majority of servers', facts);
 }

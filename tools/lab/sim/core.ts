@@ -84,6 +84,7 @@ export class Core {
     cluster.endUsurped();
     this.#grow();
     cluster.network.healAll();
+    cluster.slowCopies.clear();
     for (const place of cluster.places) {
       place.disk?.slowSyncs(0);
       place.fileSystem.freeTaken();

@@ -16,6 +16,7 @@ import {
   slowMember,
   usurp,
 } from './disk-faults.js';
+import { slowCopy } from './long-copy.js';
 import {
   badLink,
   badWeather,
@@ -49,6 +50,7 @@ import {
   twoDie,
   wallJump,
 } from './process-faults.js';
+import { machineReverted, powerCutForgets } from './reverts.js';
 import {
   addressesSwapped,
   allMove,
@@ -137,6 +139,16 @@ const faults = {
   'chain dies': { begin: chainDies, usual: 1 },
   'chain dies, one folder lost': { begin: chainDiesOneLost, usual: 1 },
   'chain dies, one folder older': { begin: chainDiesOneOlder, usual: 1 },
+  'power cut, one disk forgets': {
+    begin: powerCutForgets,
+    usual: 3,
+    not: {
+      'separate roles':
+        'with a minimum of one copy, `chain dies, one folder older` is all that they bear',
+    },
+  },
+  'machine reverted': { begin: machineReverted, usual: 2 },
+  'slow copy': { begin: slowCopy, usual: 2 },
   'two die': { begin: twoDie, usual: 1 },
   pause: { begin: pause, usual: 2, coordinators: 1, founding: 1 },
   'processor busy': { begin: starve, usual: 1 },

@@ -3,10 +3,18 @@ import type { ChainEvent } from '../../../src/chain/protocol/events.js';
 import { owesAgainst } from '../../../src/chain/protocol/promise.js';
 import { hasReadLease } from '../../../src/chain/protocol/read-lease.js';
 import type { NodeHandle } from '../../../src/chain/runtime.js';
+import { mayBeReinstated } from '../../../src/coordinator/registry/min-copies.js';
 import { type Member, MemberState, type View } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import type { EntryId } from '../../../src/gen/keychaindb/v1/log.js';
 import type { LogBlock } from '../../../src/log/event-log.js';
-import { everyoneIn, isTail, type Name, nameKey, servingOf } from '../../../src/model/view.js';
+import {
+  everyoneIn,
+  isSameStart,
+  isTail,
+  type Name,
+  nameKey,
+  servingOf,
+} from '../../../src/model/view.js';
 import { check } from '../base/check.js';
 import { checkNode } from '../chain/invariants.js';
 import { type LogEntry, logEntryOf, requestName } from '../revisions/log-entry.js';
@@ -69,8 +77,8 @@ export class Ghost {
   /** The entry of each committed request, and whether it changed a key. */
   readonly requests = new Map<string, { readonly revision: number; readonly isChange: boolean }>();
   readonly nodes = new Map<string, Watched>();
-  /** Also those that are over, by "id/incarnation". */
-  readonly #incarnations = new Map<string, Watched>();
+  /** Also those that are over, by "id/incarnation": a reverted machine may draw one again. */
+  readonly #incarnations = new Map<string, readonly Watched[]>();
   /** Epochs in which an operator may reorder the chain: each follows an epoch that an operator named. */
   readonly orders = new Set<number>();
   /** Epochs in which an operator may begin another lineage, with a store that has every commit. */
@@ -91,6 +99,8 @@ export class Ghost {
   isTimely = true;
   /** An operator may give up members. Then this list holds lost entries, and only the views are followed. */
   mayLose = false;
+  /** A disk has forgotten synced entries, so a reinstated store may lack commits until the view is full (R10). */
+  mayHaveForgotten = false;
   /** Commits of the former cluster that the recovery has lost. */
   givenUp = 0;
   #awaitsKeptStore = false;
@@ -159,7 +169,8 @@ export class Ghost {
       asReplica: new ReplicaWatch(this, this.#coverage),
     };
     this.nodes.set(id, watched);
-    this.#incarnations.set(nameKey(handle.state.self), watched);
+    const name = nameKey(handle.state.self);
+    this.#incarnations.set(name, [...(this.#incarnations.get(name) ?? []), watched]);
     handle.events$.subscribe({
       next: (event) => {
         if (!process.isDead) this.#noting(() => this.#follow(id, watched, event));
@@ -178,7 +189,7 @@ export class Ghost {
 
   /** The process in which this incarnation runs or ran. */
   processOf(name: Name): SimProcess | undefined {
-    return this.#incarnations.get(nameKey(name))?.process;
+    return this.#incarnations.get(nameKey(name))?.at(-1)?.process;
   }
 
   /** Stops following an incarnation that is over. */
@@ -336,11 +347,12 @@ export class Ghost {
   /** C1: when an entry is committed, and so before any acknowledgment, as many nodes have synced it as the view demands. */
   #checkCopies({ active, entries }: Watched, index: number): void {
     if (active === undefined) return;
-    const holders = active.members.map(nameKey).filter((name) => {
-      const node = this.#incarnations.get(name);
-      const isSynced = node !== undefined && node.handle.state.ledger.synced.index >= index;
-      return isSynced && sameGhost(node.entries[index - 1], entries[index - 1]);
-    });
+    const holds = (node: Watched): boolean =>
+      node.handle.state.ledger.synced.index >= index &&
+      sameGhost(node.entries[index - 1], entries[index - 1]);
+    const holders = active.members
+      .map(nameKey)
+      .filter((name) => this.#incarnations.get(name)?.some(holds));
     const { minCopies = 1, epoch, ofServers } = active;
     const facts = { index, holders, minCopies, epoch };
     check(holders.length >= minCopies, 'copies', 'enough disks have a committed entry', facts);
@@ -380,7 +392,7 @@ export class Ghost {
     const from = this.nodes.get(giver.id);
     if (!this.isTimely || from === undefined || from.process.isDead) return;
     const { state } = from.handle;
-    if (state.self.incarnation !== giver.incarnation || state.removed) return;
+    if (from !== this.#incarnations.get(nameKey(giver))?.[0] || state.removed) return;
     const given = state.given.get(nameKey(holder.handle.state.self))?.until ?? 0;
     const ends = holder.process.simulatedTimeOf(until);
     const owed = from.process.simulatedTimeOf(given);
@@ -481,15 +493,14 @@ export class Ghost {
     const watched = this.nodes.get(member.id);
     if (watched === undefined || watched.process.isDead) return undefined;
     const { self } = watched.handle.state;
-    return self.incarnation === member.incarnation ? watched : undefined;
+    return isSameStart(member, self) ? watched : undefined;
   }
 
   /** Invariant 2: every SERVING member of the newest view has synced all that is committed. */
   #checkSynced(id: string, { state }: NodeHandle): void {
-    const member = this.decided?.members.find(
-      (m) => m.id === state.self.id && m.incarnation === state.self.incarnation,
-    );
-    if (member?.state !== MemberState.SERVING) return;
+    const view = this.decided;
+    if (view === undefined || !servingOf(view).some((m) => isSameStart(m, state.self))) return;
+    if (this.mayHaveForgotten && mayBeReinstated(view)) return;
     check(
       state.ledger.synced.index >= this.committed.length,
       'invariant 2',

@@ -76,6 +76,10 @@ export class LinkFaults {
     this.#running = [];
   }
 
+  isAny(now: number): boolean {
+    return this.#running.some(({ until }) => now < until);
+  }
+
   isThin(from: string, to: string, now: number): boolean {
     return this.#running.some(
       (f) => f.bytesPerMs !== undefined && now < f.until && f.hits(from, to),

@@ -68,6 +68,8 @@ export class Machine {
   halt: Extract<LifeEvent, { type: 'Halted' }>['cause'] | undefined;
   /** From its last event `Waiting`. */
   whyWaiting = '';
+  /** Its disk has forgotten synced data, and its node has not served in a full view since. */
+  hasForgotten = false;
   /** It never starts again. */
   isLost = false;
   /** Ends the process of another cluster that has this address: two processes can't listen on one. */
@@ -168,8 +170,8 @@ export class Machine {
   }
 
   /** The store as it is now, on which a later process of this machine can start. */
-  copyStore(place: Place): MemoryEngine | undefined {
-    return place.disk?.copy(this.#storeOptions(place));
+  copyStore(place: Place, store = place.disk): MemoryEngine | undefined {
+    return store?.copy(this.#storeOptions(place));
   }
 
   #storeOptions(place: Place): MemoryEngineOptions {

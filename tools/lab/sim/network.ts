@@ -74,6 +74,8 @@ export class Network {
   readonly refused = new Set<string>();
   /** Places that lose a tenth of their packets: TCP sends them again, and later messages wait. */
   readonly lossy = new Set<string>();
+  /** Places that can dial the others, but whose own address leads nowhere, as behind a stale name. */
+  readonly undiallable = new Set<string>();
   readonly linkFaults = new LinkFaults();
   /** The chance that a stream breaks at a message. */
   breakChance = 0;
@@ -146,7 +148,8 @@ export class Network {
 
   #kernelAt(from: string, address: string): ProbeAnswer {
     const place = address.slice(0, address.lastIndexOf(':'));
-    if (!this.isOpen(from, place) || this.#dark.has(place)) return 'silent';
+    if (!this.isOpen(from, place) || this.#dark.has(place) || this.undiallable.has(place))
+      return 'silent';
     const isThere = [...this.#listeners].some(
       ([at, listener]) => at.startsWith(`${address}/`) && !listener.process.isDead,
     );
@@ -194,6 +197,15 @@ export class Network {
 
   isCut(from: string, to: string): boolean {
     return this.#cut.has(`${from}>${to}`);
+  }
+
+  /** Does a fault hold up or lose the messages on a link of this place? */
+  isImpaired(id: string): boolean {
+    const links = [...this.#cut, ...this.#clogged.keys()];
+    return (
+      links.some((link) => link.split('>').includes(id)) ||
+      this.linkFaults.isAny(this.#schedule.now)
+    );
   }
 
   cut(from: string, to: string): void {
@@ -340,6 +352,7 @@ class Stream {
     const isReachable =
       listener !== undefined &&
       !listener.process.isDead &&
+      !this.#network.undiallable.has(listener.process.name) &&
       !this.#network.isCut(from, listener.process.name) &&
       !this.#network.isCut(listener.process.name, from);
     if (!isReachable || this.#isBroken) {

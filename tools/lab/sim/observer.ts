@@ -9,11 +9,12 @@ import type { View } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import type { EntryId } from '../../../src/gen/keychaindb/v1/log.js';
 import type { LogBlock } from '../../../src/log/event-log.js';
 import type { Store } from '../../../src/log/open-log.js';
-import { servesIn } from '../../../src/model/view.js';
+import { isShort, servesIn } from '../../../src/model/view.js';
 import { isVoter } from '../../../src/raft/group.js';
 import type { RaftHandle } from '../../../src/raft/runtime.js';
 import type { RoleObserver } from '../../../src/server/host.js';
 import type { LifeEvent } from '../../../src/server/life-events.js';
+import { describeEviction } from '../../../src/telemetry/view-spans.js';
 import { check } from '../base/check.js';
 import type { Coverage } from './coverage.js';
 import type { Ghost } from './ghost.js';
@@ -181,7 +182,14 @@ export class ProcessObserver implements RoleObserver {
       history.lastStore.followView(history.ghost.decided, view, raft.state.applied);
       history.ghost.decide(view);
       const members = view.members.map((m) => `${m.id}:${m.state}`).join(' ');
-      this.#cluster.trace(place.id, `view ${view.epoch} {${members}} min ${view.minCopies ?? 1}`);
+      const evictions = coordinator.evictionsOf(view);
+      if (evictions[0]?.cause === 'shorter-log')
+        this.#cluster.coverage.count('longer log reinstated');
+      const why = evictions.map((each) => `; ${each.id} ${describeEviction(each)}`).join('');
+      this.#cluster.trace(
+        place.id,
+        `view ${view.epoch} {${members}} min ${view.minCopies ?? 1}${why}`,
+      );
     });
   }
 
@@ -262,7 +270,14 @@ export class ProcessObserver implements RoleObserver {
       const { self } = node.state;
       const isRefilled =
         event.type === 'Activated' && servesIn(event.view, self) && self.incarnation !== place.hurt;
-      if (isRefilled && place.rotten !== true) place.needsRefill = false;
+      // A short view may yet go on from another store (R10).
+      const isProven = event.type === 'Activated' && !isShort(event.view);
+      if (isRefilled && place.rotten !== true && (isProven || !this.#machine.hasForgotten)) {
+        place.needsRefill = false;
+        this.#machine.hasForgotten = false;
+      }
+      if (event.type === 'ReplicaCaughtUp' && this.#machine.isSpare)
+        this.#machine.hasForgotten = false;
       const text = textOf(event);
       if (text !== undefined) this.#cluster.trace(id, text);
       try {

@@ -29,6 +29,8 @@ export interface Plan
   readonly proxies: number;
   /** The faults begin while the servers found their cluster, and may be more than it can survive. */
   readonly hitsFounding?: boolean;
+  /** After the faults, a server is added or replaced, and another one fails while it copies. */
+  readonly hasLongCopy?: boolean;
   readonly warmUpMs: number;
   readonly faultsMs: number;
   readonly faults: readonly PlannedFault[];
@@ -82,7 +84,9 @@ export function mixedPlanOf(seed: number, faultsMs: number): Plan {
     sessionSilenceMs: seed % 4 === 1 ? 1_000 : undefined,
   };
   if (plain.topology === '--cluster' && random.chance(1 / 8)) return foundingPlanOf(seed, faultsMs);
-  const plan = random.chance(1 / 3) ? withSpares(plain) : plain;
+  const hasLongCopy =
+    plain.topology === '--cluster' && plain.ending === 'all heal' && random.chance(0.8);
+  const plan = !hasLongCopy && random.chance(1 / 3) ? withSpares(plain) : { ...plain, hasLongCopy };
   return random.chance(1 / 4) ? { ...plan, faults: addFaults(plan, 'damage', random) } : plan;
 }
 

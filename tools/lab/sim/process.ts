@@ -97,6 +97,10 @@ export class SimProcess {
     this.#goOn();
   }
 
+  get isStarved(): boolean {
+    return this.#cancelStarving !== undefined;
+  }
+
   get isPaused(): boolean {
     return this.#isPaused;
   }

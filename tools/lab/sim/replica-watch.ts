@@ -1,5 +1,5 @@
 import type { ChainEvent } from '../../../src/chain/protocol/events.js';
-import { isSpareIn } from '../../../src/chain/protocol/views.js';
+import { followsIn } from '../../../src/chain/protocol/views.js';
 import type { NodeHandle } from '../../../src/chain/runtime.js';
 import type { View } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import { check } from '../base/check.js';
@@ -43,7 +43,7 @@ export class ReplicaWatch {
   follow({ active, handle, process }: Watched, event: ChainEvent): void {
     const { self, ledger } = handle.state;
     const { committed, committedAt, isTimely } = this.#ghost;
-    const isSpare = active !== undefined && isSpareIn(active, self);
+    const isSpare = active !== undefined && followsIn(active, self);
     if (event.type === 'BlockAppended' && isSpare) {
       const { end } = event.block;
       const isCommitted = committed[end.index - 1]?.generation === end.generation;

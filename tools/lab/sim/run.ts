@@ -12,6 +12,7 @@ import { Core } from './core.js';
 import type { Met } from './coverage.js';
 import { inject } from './fault-plan.js';
 import { survivesFounding } from './founding.js';
+import { strikeDuringCopy } from './long-copy.js';
 import { destroyMinority } from './lost-minority.js';
 import { LostQuorum } from './lost-quorum.js';
 import { mixedPlanOf, type Plan } from './plan.js';
@@ -190,6 +191,10 @@ class Run {
     if (ending === 'a core heals') return destroyMinority(cluster, this.#clients, random, false);
     const all = Core.all(cluster);
     await all.recover();
+    if (this.#plan.hasLongCopy === true) {
+      await strikeDuringCopy(cluster, random.fork());
+      return Core.all(cluster);
+    }
     if (ending === 'lost quorum') {
       await new LostQuorum(cluster, this.#clients).strike();
       await all.recover();

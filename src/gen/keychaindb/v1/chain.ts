@@ -96,7 +96,7 @@ export interface FollowHello {
   readonly watermark:
     | EntryId
     | undefined;
-  /** The sender is a spare: it gets committed entries only, and the link outlasts epochs (R32). */
+  /** The sender is outside the chain: it gets committed entries only, and the link outlasts epochs (R32). */
   readonly spare?:
     | boolean
     | undefined;
@@ -137,7 +137,7 @@ export interface FollowDown {
   readonly snapshot:
     | SnapshotBase
     | undefined;
-  /** With `snapshot`: there is evidence against the sender's store, so the transfer may never end (R18). */
+  /** In the first message: there is evidence against the sender's store, so the feed may never end (R18). */
   readonly damaged?:
     | boolean
     | undefined;

@@ -34,7 +34,7 @@ export const MemberState = {
   JOINING: 2,
   /** SYNCING - Fed by the tail; counts for nothing. */
   SYNCING: 3,
-  /** WAITING - Alive, its turn has not come. */
+  /** WAITING - Alive, and outside the chain. It follows the committed log (R32); people see a full member that is fed so as SYNCING. */
   WAITING: 4,
   /** OFFLINE - Not heard. */
   OFFLINE: 5,
@@ -124,7 +124,15 @@ export interface Member {
   /** As it is shown to people: why it isn't taken in, though it waits. Never decided in Raft. */
   readonly note: string;
   /** Its failure domain (`--zone`); absent: none is named. */
-  readonly zone?: string | undefined;
+  readonly zone?:
+    | string
+    | undefined;
+  /** It was added to a running chain and has not served yet, so it does not raise the minimum of copies (C1). From record level 4 on. */
+  readonly isNew?:
+    | boolean
+    | undefined;
+  /** As NodeHeartbeat's. From record level 4 on. */
+  readonly nonce?: Uint8Array | undefined;
 }
 
 /** The chain's membership, decided in Raft, one change per epoch. */
@@ -169,7 +177,7 @@ export interface View {
   readonly minCopiesOverride?:
     | number
     | undefined;
-  /** At least three members were seen to be servers, so the default minimum is a majority of the members. */
+  /** Several members were seen to be servers, so the default minimum is a majority of the members. */
   readonly ofServers?:
     | boolean
     | undefined;
@@ -182,6 +190,8 @@ export interface EligibleStores {
   readonly stores: readonly EligibleStore[];
   /** The chain has had no full view yet. Nothing is committed, so it may go on from the store of any full member. */
   readonly isNewChain: boolean;
+  /** The SERVING members stem from a reinstated store, whose disk may have forgotten entries (R10). From record level 4 on. */
+  readonly isReinstated?: boolean | undefined;
 }
 
 export interface EligibleStore {
@@ -343,6 +353,20 @@ export interface ChainStatusResponse {
     | undefined;
   /** Processes of other clusters that the process of this coordinator met within the last 10 s. */
   readonly strangers: readonly Stranger[];
+  /** Of the last hour, oldest first. Releases before 0.6.0 send none. */
+  readonly evictions: readonly Eviction[];
+}
+
+/** A member has lost its place in the chain, and no operator has asked for that (R13). */
+export interface Eviction {
+  readonly id: string;
+  /** Of the first view without the member. */
+  readonly epoch: number;
+  /** Wall clock of the coordinators' log, in milliseconds. */
+  readonly at: number;
+  /** As ChangeView's. */
+  readonly cause: string;
+  readonly evidence: string;
 }
 
 /** A process of another cluster. */
@@ -774,7 +798,11 @@ export interface NodeHeartbeat {
     | number
     | undefined;
   /** Absent: a release before 0.4.0, which does not check its store. */
-  readonly store?: StoreHealth | undefined;
+  readonly store?:
+    | StoreHealth
+    | undefined;
+  /** Random bytes of this incarnation. A machine that is reverted with its clock draws an incarnation again, but not its nonce. */
+  readonly nonce?: Uint8Array | undefined;
 }
 
 export interface JoinReport {
@@ -808,7 +836,11 @@ export interface CoordinatorPush {
     | number
     | undefined;
   /** An operator has chosen the state of this node, wherever it is tied with another (R18). */
-  readonly chosen?: boolean | undefined;
+  readonly chosen?:
+    | boolean
+    | undefined;
+  /** Why this node has last lost its place. */
+  readonly eviction?: Eviction | undefined;
 }
 
 /** The payload of a Raft entry. */
@@ -880,6 +912,7 @@ export interface RegisterIncarnation {
   /** As NodeHeartbeat's; a process that was drained stays so under its next incarnations. */
   readonly process: number;
   readonly zone?: string | undefined;
+  readonly nonce?: Uint8Array | undefined;
 }
 
 export interface ChangeView {
@@ -899,9 +932,12 @@ export interface ChangeView {
     /** JOINING to SERVING. */
     { readonly $case: "promote"; readonly value: MemberName }
     | //
-    /** The only SERVING member, nobody else was heard (R10), and the first of a new chain. */
+    /** The only SERVING member from now on (R10), or the first of a new chain. */
     { readonly $case: "reinstate"; readonly value: MemberName }
     | undefined;
+  /** The rule by which members lose their places, and its figures for people. No view depends on them. Releases before 0.6.0 name neither. */
+  readonly cause?: string | undefined;
+  readonly evidence?: string | undefined;
 }
 
 export interface MemberName {
@@ -971,6 +1007,8 @@ function createBaseMember(): Member {
     spare: false,
     note: "",
     zone: undefined,
+    isNew: undefined,
+    nonce: undefined,
   };
 }
 
@@ -1005,6 +1043,12 @@ export const Member: MessageFns<Member> = {
     }
     if (message.zone !== undefined) {
       writer.string(90, message.zone);
+    }
+    if (message.isNew !== undefined) {
+      writer.bool(96, message.isNew);
+    }
+    if (message.nonce !== undefined) {
+      writer.bytes(106, message.nonce);
     }
     return writer;
   },
@@ -1100,6 +1144,22 @@ export const Member: MessageFns<Member> = {
             }
 
             message.zone = reader.string();
+            continue;
+          }
+          case 12: {
+            if (tag !== 96) {
+              break;
+            }
+
+            message.isNew = reader.bool();
+            continue;
+          }
+          case 13: {
+            if (tag !== 106) {
+              break;
+            }
+
+            message.nonce = reader.bytes();
             continue;
           }
         }
@@ -1344,7 +1404,7 @@ export const View: MessageFns<View> = {
 };
 
 function createBaseEligibleStores(): EligibleStores {
-  return { stores: [], isNewChain: false };
+  return { stores: [], isNewChain: false, isReinstated: undefined };
 }
 
 export const EligibleStores: MessageFns<EligibleStores> = {
@@ -1354,6 +1414,9 @@ export const EligibleStores: MessageFns<EligibleStores> = {
     }
     if (message.isNewChain !== false) {
       writer.bool(16, message.isNewChain);
+    }
+    if (message.isReinstated !== undefined) {
+      writer.bool(24, message.isReinstated);
     }
     return writer;
   },
@@ -1385,6 +1448,14 @@ export const EligibleStores: MessageFns<EligibleStores> = {
             }
 
             message.isNewChain = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.isReinstated = reader.bool();
             continue;
           }
         }
@@ -2755,7 +2826,7 @@ export const ChainStatusRequest: MessageFns<ChainStatusRequest> = {
 };
 
 function createBaseChainStatusResponse(): ChainStatusResponse {
-  return { view: undefined, nodes: [], refused: [], clientAuthUnset: undefined, strangers: [] };
+  return { view: undefined, nodes: [], refused: [], clientAuthUnset: undefined, strangers: [], evictions: [] };
 }
 
 export const ChainStatusResponse: MessageFns<ChainStatusResponse> = {
@@ -2774,6 +2845,9 @@ export const ChainStatusResponse: MessageFns<ChainStatusResponse> = {
     }
     for (const v of message.strangers) {
       Stranger.encode(v!, writer.fork(34)).join();
+    }
+    for (const v of message.evictions) {
+      Eviction.encode(v!, writer.fork(90)).join();
     }
     return writer;
   },
@@ -2829,6 +2903,104 @@ export const ChainStatusResponse: MessageFns<ChainStatusResponse> = {
             }
 
             message.strangers.push(Stranger.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.evictions.push(Eviction.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseEviction(): Eviction {
+  return { id: "", epoch: 0, at: 0, cause: "", evidence: "" };
+}
+
+export const Eviction: MessageFns<Eviction> = {
+  encode(message: Eviction, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.string(10, message.id);
+    }
+    if (message.epoch !== 0) {
+      writer.uint64(16, message.epoch);
+    }
+    if (message.at !== 0) {
+      writer.uint64(24, message.at);
+    }
+    if (message.cause !== "") {
+      writer.string(34, message.cause);
+    }
+    if (message.evidence !== "") {
+      writer.string(42, message.evidence);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Eviction {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseEviction() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.epoch = reader.uint64Number();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.at = reader.uint64Number();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.cause = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.evidence = reader.string();
             continue;
           }
         }
@@ -5348,6 +5520,7 @@ function createBaseNodeHeartbeat(): NodeHeartbeat {
     wallMs: undefined,
     clockCorrectionMs: undefined,
     store: undefined,
+    nonce: undefined,
   };
 }
 
@@ -5460,6 +5633,9 @@ export const NodeHeartbeat: MessageFns<NodeHeartbeat> = {
     }
     if (message.store !== undefined) {
       StoreHealth.encode(message.store, writer.fork(322)).join();
+    }
+    if (message.nonce !== undefined) {
+      writer.bytes(426, message.nonce);
     }
     return writer;
   },
@@ -5765,6 +5941,14 @@ export const NodeHeartbeat: MessageFns<NodeHeartbeat> = {
             message.store = StoreHealth.decode(reader, reader.uint32());
             continue;
           }
+          case 53: {
+            if (tag !== 426) {
+              break;
+            }
+
+            message.nonce = reader.bytes();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -5868,6 +6052,7 @@ function createBaseCoordinatorPush(): CoordinatorPush {
     clockCorrectionMs: undefined,
     correctedWallMs: undefined,
     chosen: undefined,
+    eviction: undefined,
   };
 }
 
@@ -5899,6 +6084,9 @@ export const CoordinatorPush: MessageFns<CoordinatorPush> = {
     }
     if (message.chosen !== undefined) {
       writer.bool(80, message.chosen);
+    }
+    if (message.eviction !== undefined) {
+      Eviction.encode(message.eviction, writer.fork(178)).join();
     }
     return writer;
   },
@@ -5986,6 +6174,14 @@ export const CoordinatorPush: MessageFns<CoordinatorPush> = {
             }
 
             message.chosen = reader.bool();
+            continue;
+          }
+          case 22: {
+            if (tag !== 178) {
+              break;
+            }
+
+            message.eviction = Eviction.decode(reader, reader.uint32());
             continue;
           }
         }
@@ -6478,6 +6674,7 @@ function createBaseRegisterIncarnation(): RegisterIncarnation {
     keepsPlace: false,
     process: 0,
     zone: undefined,
+    nonce: undefined,
   };
 }
 
@@ -6503,6 +6700,9 @@ export const RegisterIncarnation: MessageFns<RegisterIncarnation> = {
     }
     if (message.zone !== undefined) {
       writer.string(58, message.zone);
+    }
+    if (message.nonce !== undefined) {
+      writer.bytes(66, message.nonce);
     }
     return writer;
   },
@@ -6576,6 +6776,14 @@ export const RegisterIncarnation: MessageFns<RegisterIncarnation> = {
             message.zone = reader.string();
             continue;
           }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.nonce = reader.bytes();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -6590,7 +6798,7 @@ export const RegisterIncarnation: MessageFns<RegisterIncarnation> = {
 };
 
 function createBaseChangeView(): ChangeView {
-  return { expectedEpoch: 0, change: undefined };
+  return { expectedEpoch: 0, change: undefined, cause: undefined, evidence: undefined };
 }
 
 export const ChangeView: MessageFns<ChangeView> = {
@@ -6614,6 +6822,12 @@ export const ChangeView: MessageFns<ChangeView> = {
       case "reinstate":
         MemberName.encode(message.change.value, writer.fork(50)).join();
         break;
+    }
+    if (message.cause !== undefined) {
+      writer.string(58, message.cause);
+    }
+    if (message.evidence !== undefined) {
+      writer.string(66, message.evidence);
     }
     return writer;
   },
@@ -6677,6 +6891,22 @@ export const ChangeView: MessageFns<ChangeView> = {
             }
 
             message.change = { $case: "reinstate", value: MemberName.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.cause = reader.string();
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.evidence = reader.string();
             continue;
           }
         }

@@ -102,6 +102,9 @@ export interface VoteRequest {
 export interface VoteResponse {
   readonly preVote: boolean;
   readonly granted: boolean;
+  /** For a pre-vote: the sender has known no leader since its start; its log is newer than the candidate's. Releases before 0.6.0 say neither. */
+  readonly hasRestarted?: boolean | undefined;
+  readonly isAhead?: boolean | undefined;
 }
 
 /** Entries, or a heartbeat where there are none. */
@@ -853,7 +856,7 @@ export const VoteRequest: MessageFns<VoteRequest> = {
 };
 
 function createBaseVoteResponse(): VoteResponse {
-  return { preVote: false, granted: false };
+  return { preVote: false, granted: false, hasRestarted: undefined, isAhead: undefined };
 }
 
 export const VoteResponse: MessageFns<VoteResponse> = {
@@ -863,6 +866,12 @@ export const VoteResponse: MessageFns<VoteResponse> = {
     }
     if (message.granted !== false) {
       writer.bool(16, message.granted);
+    }
+    if (message.hasRestarted !== undefined) {
+      writer.bool(24, message.hasRestarted);
+    }
+    if (message.isAhead !== undefined) {
+      writer.bool(32, message.isAhead);
     }
     return writer;
   },
@@ -894,6 +903,22 @@ export const VoteResponse: MessageFns<VoteResponse> = {
             }
 
             message.granted = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.hasRestarted = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.isAhead = reader.bool();
             continue;
           }
         }
