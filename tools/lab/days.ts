@@ -3,7 +3,9 @@ import { availableParallelism } from 'node:os';
 import { SeededRandom } from './base/seeded-random.js';
 import { daysOfAllLinkFaults, planBadLinks } from './runner/faults/bad-links.js';
 import { endings, events } from './runner/faults/days.js';
+import { forgetfulDisks } from './runner/faults/forgetful-disks.js';
 import { mistakes } from './runner/faults/mistakes.js';
+import { slowCopies } from './runner/faults/slow-copies.js';
 import { commandOf, count, type Flags, list, products } from './runner/flags.js';
 import type { Plan } from './runner/run/plan.js';
 import { runSelection, seedsOf } from './runner/selection.js';
@@ -13,9 +15,18 @@ const flags = commandOf('days', 'Runs days of three random events and an ending.
   .option('--days <n>', 'by default 60, or as many as cover all bad links', count)
   .option('--events <names>', 'in place of those that the seed draws; the same as --fault', list)
   .option('--mistakes', 'an operator errs once a day; only KeychainDB runs')
+  .option('--membership', 'two events a day are forgetful disks, or changes during a slow copy')
   .option('--bad-links', 'the days have lasting faults of the network (nft)')
   .parse()
-  .opts<Flags & { days?: number; events?: string[]; mistakes?: boolean; badLinks?: boolean }>();
+  .opts<
+    Flags & {
+      days?: number;
+      events?: string[];
+      mistakes?: boolean;
+      membership?: boolean;
+      badLinks?: boolean;
+    }
+  >();
 const eventsOfDay = 3;
 
 function drawDay(seed: number): { servers: number; events: readonly string[] } {
@@ -25,6 +36,8 @@ function drawDay(seed: number): { servers: number; events: readonly string[] } {
   }
   const random = new SeededRandom(seed).fork();
   const drawn = Array.from({ length: eventsOfDay }, () => random.pick(Object.keys(events)));
+  const ofMembership = Object.keys({ ...forgetfulDisks, ...slowCopies });
+  if (flags.membership) for (const at of [0, 1]) drawn[at] = random.pick(ofMembership);
   if (flags.mistakes) drawn[eventsOfDay - 1] = random.pick(Object.keys(mistakes));
   return { servers: seed % 3 === 0 ? 5 : 3, events: [...drawn, random.pick(Object.keys(endings))] };
 }
@@ -33,9 +46,12 @@ function planOf(seed: number): Plan {
   const day = drawDay(seed);
   return {
     seed,
-    cluster: { count: day.servers, ...(flags.mistakes && { product: 'keychaindb' }) },
+    cluster: {
+      count: day.servers,
+      ...((flags.mistakes || flags.membership) && { product: 'keychaindb' }),
+    },
     faults: flags.events ?? flags.fault ?? day.events,
-    settings: { healSeconds: flags.healSeconds ?? (flags.badLinks ? 120 : 60) },
+    settings: { healSeconds: flags.healSeconds ?? (flags.badLinks || flags.membership ? 120 : 60) },
   };
 }
 

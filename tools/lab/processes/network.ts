@@ -15,6 +15,7 @@ export type Pair = readonly [from: string, to: string];
 export interface Packets {
   readonly percent?: number;
   readonly aboveBytes?: number;
+  readonly toPort?: number;
 }
 
 interface Place {
@@ -33,11 +34,11 @@ interface Place {
  */
 export class Network {
   readonly #prefix: string;
-  readonly #places: readonly Place[];
+  readonly #places: Place[];
   /** The ports whose rate is limited. */
   readonly #limited = new Set<string>();
 
-  private constructor(prefix: string, places: readonly Place[]) {
+  private constructor(prefix: string, places: Place[]) {
     this.#prefix = prefix;
     this.#places = places;
   }
@@ -67,17 +68,10 @@ export class Network {
       at: [],
       device: prefix,
     };
-    const inside = ids.map((id, index) => ({
-      id,
-      address: `${subnet}.${index + 1}`,
-      mac: mac(index + 1),
-      at: ['-n', `${prefix}-${id}`],
-      device: 'eth0',
-    }));
-    const network = new Network(prefix, [bridge, ...inside]);
+    const network = new Network(prefix, [bridge]);
     try {
       await network.#raiseBridge(bridge);
-      for (const [index, place] of inside.entries()) await network.#add(place, index + 1);
+      for (const id of ids) await network.add(id);
     } catch (error) {
       await network.close();
       throw error;
@@ -91,7 +85,7 @@ export class Network {
 
   /** Gives this process a further address at the bridge, and returns it. */
   async addOutside(host: number): Promise<string> {
-    const address = this.address(outside).replace(/\d+$/, String(host));
+    const address = this.#addressAt(host);
     await ip('addr', 'add', `${address}/${bits}`, 'dev', this.#prefix);
     return address;
   }
@@ -111,13 +105,18 @@ export class Network {
   }
 
   /** From now on exactly these packets are lost on arrival. It needs `nft`. */
-  async drop(pairs: readonly Pair[], { percent, aboveBytes = 0 }: Packets = {}): Promise<void> {
+  async drop(
+    pairs: readonly Pair[],
+    { percent, aboveBytes = 0, toPort }: Packets = {},
+  ): Promise<void> {
     const share = percent === undefined ? '' : `numgen random mod 100 < ${percent}`;
+    const port = toPort === undefined ? '' : `tcp dport ${toPort}`;
     const load = ({ id }: Place): Promise<void> => {
       const rules = pairs
         .filter(([, to]) => to === id)
         .map(
-          ([from]) => `ip saddr ${this.address(from)} meta length > ${aboveBytes} ${share} drop;`,
+          ([from]) =>
+            `ip saddr ${this.address(from)} meta length > ${aboveBytes} ${port} ${share} drop;`,
         );
       const chain = `chain in { type filter hook input priority 0; ${rules.join(' ')} }`;
       return ip(
@@ -168,8 +167,12 @@ export class Network {
     await ip('link', 'set', device, 'up');
   }
 
-  async #add({ id, address, mac: hardware, at, device }: Place, index: number): Promise<void> {
-    const namespace = this.#namespace(id);
+  /** A namespace for one more process. */
+  async add(id: string): Promise<void> {
+    const [index, namespace] = [this.#places.length, this.#namespace(id)];
+    const [address, hardware] = [this.#addressAt(index), mac(index)];
+    const [at, device] = [['-n', namespace], 'eth0'];
+    this.#places.push({ id, address, mac: hardware, at, device });
     const port = this.#port(index);
     await ip('netns', 'add', namespace);
     const peer = ['peer', 'name', device, 'address', hardware, 'netns', namespace];
@@ -184,6 +187,10 @@ export class Network {
     const { at, device } = this.#place(from);
     const entry = [this.address(to), 'lladdr', hardware, 'dev', device, 'nud', 'permanent'];
     await ip(...at, 'neigh', 'replace', ...entry);
+  }
+
+  #addressAt(host: number): string {
+    return this.address(outside).replace(/\d+$/, String(host));
   }
 
   #place(id: string): Place {

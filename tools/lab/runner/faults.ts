@@ -5,6 +5,7 @@ import { badLinks, positions } from './faults/bad-links.js';
 import { cutEndsOff, freezePairs } from './faults/connections.js';
 import { damage } from './faults/damage.js';
 import { endings, events, type Scene, sceneOf } from './faults/days.js';
+import { forgetfulDisks } from './faults/forgetful-disks.js';
 import { fillDisks } from './faults/full-disks.js';
 import { fullLoad } from './faults/full-load.js';
 import { changeMembership } from './faults/membership.js';
@@ -28,6 +29,7 @@ import {
   sicken,
   stopOften,
 } from './faults/sick-server.js';
+import { slowCopies } from './faults/slow-copies.js';
 import { changeTls, forge } from './faults/tls.js';
 import type { Pace } from './loads/requests.js';
 import type { ClusterPlan } from './run/plan.js';
@@ -112,7 +114,7 @@ const faults: Readonly<Record<string, Fault>> = {
     inject: fillDisks,
     needs: { count: 3, diskMiB: 150, flags: ['--compare-interval=5s'] },
   },
-  ...ofDays({ ...events, ...mistakes, ...endings }),
+  ...ofDays({ ...events, ...mistakes, ...forgetfulDisks, ...slowCopies, ...endings }),
   ...ofDays(badLinks, { places: positions }),
 };
 

@@ -131,7 +131,7 @@ function recover(run: Run, id: string): Promise<void> {
   return command(run, 'recover', '--yes', '--no-backup', '--endpoints', run.lab.named(id).grpc);
 }
 
-async function command(run: Run, ...words: readonly string[]): Promise<void> {
+export async function command(run: Run, ...words: readonly string[]): Promise<void> {
   run.say(`keychaindb ${words.join(' ')}`);
   await promisify(execFile)(process.execPath, [main, ...words]);
 }

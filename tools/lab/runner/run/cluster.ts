@@ -52,7 +52,7 @@ export async function startCluster(plan: ClusterPlan, dir: string, defer: Defer)
   return { lab, network };
 }
 
-function placeOf(id: string, { memoryMiB }: ClusterPlan, network?: Network): NewServer {
+export function placeOf(id: string, { memoryMiB }: ClusterPlan, network?: Network): NewServer {
   // The cap comes first: `ip netns exec` mounts a /sys without the cgroups.
   const cap = memoryMiB === undefined ? [] : withMemoryCap(memoryMiB * 2 ** 20);
   if (network === undefined) return { wrapper: cap };

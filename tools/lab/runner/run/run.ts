@@ -12,7 +12,7 @@ import type { Load } from '../../processes/load.js';
 import { replaceMember } from '../../processes/members.js';
 import type { Network } from '../../processes/network.js';
 import { Recorder } from '../../processes/recorder.js';
-import type { Cluster, Defer } from './cluster.js';
+import { type Cluster, type Defer, placeOf } from './cluster.js';
 import type { Plan, Settings } from './plan.js';
 import { type Report, Stuck } from './report.js';
 import { Witness } from './witness.js';
@@ -160,6 +160,17 @@ export class Run {
     this.say(`a new disk for ${id}`);
     this.ignored.add(id);
     await replaceMember(this.lab, this.lab.named(id));
+  }
+
+  /** Gives a new server its machine, and a place in each --cluster list. Returns its id, and does not start it. */
+  async addServer(): Promise<string> {
+    const { lab, report } = this;
+    report.count('new servers');
+    const id = `new${report.counts.get('new servers')}`;
+    await this.#network?.add(id);
+    await lab.addServer(id, placeOf(id, report.plan.cluster, this.#network));
+    lab.list();
+    return id;
   }
 
   /** Resolves with the chain, head first, when it consists of the nodes that run. */
