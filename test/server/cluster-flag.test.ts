@@ -1,5 +1,4 @@
 import t from 'tap';
-import { statusReport } from '../../src/api/status/report.js';
 import { everyoneIn } from '../../src/model/view.js';
 import { removeServer } from '../../src/rpc/retry/remove-server.js';
 import { isComplete } from '../../tools/lab/sim/founding.js';
@@ -99,7 +98,7 @@ t.test('three servers become one, and three again', async (t) => {
   t.equal(groupAt(s1), 's1,s2-2,s3-2');
 });
 
-t.test('a server without a vote takes a free one at its next start', async (t) => {
+t.test('a server without a vote takes a free one, without a restart', async (t) => {
   const servers = new Script(1, { servers: { count: 0 } });
   const [s1, s6] = [servers.add(), servers.add('s6')];
   const leaving = ['s2', 's3', 's4', 's5'].map((id) => servers.add(id));
@@ -108,15 +107,7 @@ t.test('a server without a vote takes a free one at its next start', async (t) =
     await done(servers, removeServer(servers.operator(), machine.id, 1_000));
     servers.crash(machine, true);
   }
-  const problems = async () => {
-    const verbs = servers.operator();
-    const asked = Promise.all([verbs.chainStatus(1_000), verbs.status(1_000)]);
-    await servers.pass(1_000);
-    return statusReport(...(await asked)).problems;
-  };
-  t.match(await problems(), [{ kind: 'coordinators-few', command: /restart s6/ }]);
-  servers.crash(s6, true);
-  await startAll(servers, [s1, s6]);
+  await servers.until('s6 votes', () => isComplete(servers, [s1, s6]), wait);
   t.equal(groupAt(s1), 's1,s6');
 });
 

@@ -325,7 +325,7 @@ export function placeIn(view: View, self: Name): Place {
   const serving = servingOf(view);
   const index = serving.findIndex((member) => sameName(member, self));
   const own = processIn(view, self);
-  const role = (own && roleOf(own, view)) || 'joining';
-  const position = followsIn(view, self) ? 0 : index < 0 ? serving.length + 1 : index + 1;
+  const role = followsIn(view, self) ? 'replica' : (own && roleOf(own, view)) || 'joining';
+  const position = role === 'replica' ? 0 : index < 0 ? serving.length + 1 : index + 1;
   return { epoch: view.epoch, position, role, predecessor: predecessorOf(view, self)?.id ?? '' };
 }

@@ -821,6 +821,34 @@ export const bugs: readonly Bug[] = [
   },
   {
     id: 'B15',
+    name: 'after a power cut, a member that has forgotten an entry elects one that never had it',
+    run() {
+      const group = new Group(3);
+      const m1 = ledBy(group, 2);
+      const [m2, m3] = members(group, 'm2', 'm3') as [Member, Member];
+      const { copy } = m2;
+      together(group, 'm1', 'm2');
+      m1.propose(1, 'E');
+      group.settle();
+      mustAnswer(m1, 1, 'did E', 'E is on the disks of m1 and m2');
+      for (const member of group.members) member.crash();
+      m2.goBack(copy);
+      group.cut.clear();
+      for (const member of group.members) member.restart();
+      // m3 asks first, and m2 would make its majority. The group checks that a leader has all that is committed.
+      m3.state.electionAt = group.now;
+      for (const { state } of group.members) state.heardLeaderAt = Number.NEGATIVE_INFINITY;
+      m3.tick();
+      group.settle();
+      group.pass(10 * electionMs);
+      must(
+        m3.applied.some((entry) => entry.endsWith('E')),
+        'the group goes on from the log of m1',
+      );
+    },
+  },
+  {
+    id: 'B15',
     name: 'a member is taken for an older copy by a message that is late, doubled or of another term',
     run() {
       const group = new Group(3);

@@ -49,9 +49,10 @@ export const powerCutForgets: Fault = (weather, random) => {
     const revert = snapshot();
     if (revert === undefined || !mayForget(weather, forgetful)) return;
     weather.did('power cut, one disk forgets', forgetful.id, 'forgets what it has synced');
-    // A server that boots late is absent. If each has all the data, one of them is enough.
+    // A machine that boots late is absent. If each has all the data, and no node serves alone, one of them is enough.
     const isAnyEnough =
-      cluster.serving.length === cluster.machines.length &&
+      cluster.serving.length === cluster.of('node').length &&
+      (cluster.ghost.decided?.minCopies ?? 1) > 1 &&
       cluster.machines.every((each) => !isAbsent(cluster, each)) &&
       cluster
         .of('coordinator')

@@ -1,0 +1,90 @@
+import t from 'tap';
+import { servingOf } from '../../../src/model/view.js';
+import { removeServer } from '../../../src/rpc/retry/remove-server.js';
+import { Core } from '../../../tools/lab/sim/core.js';
+import { isComplete } from '../../../tools/lab/sim/founding.js';
+import { copyCauses, copyEvents, strikeDuringCopy } from '../../../tools/lab/sim/long-copy.js';
+import { snapshotOf } from '../../../tools/lab/sim/reverts.js';
+import { Script } from '../../../tools/lab/sim/script.js';
+
+/* R9, R10, C1 on simulated clusters. The simulator itself checks that no acknowledged write is lost. */
+
+const topologies = {
+  servers: {},
+  'separate nodes': { nodes: 3, coordinators: 1, proxies: 1, minCopies: 2, isMixed: false },
+};
+
+/** Returns the machine whose disk has forgotten acknowledged writes. All machines are down. */
+async function cutPower(cluster: Script) {
+  await cluster.begin();
+  await cluster.until('a write needs two copies', () => cluster.ghost.decided?.minCopies === 2);
+  const [{ machine: forgetful }] = cluster.of('node') as [ReturnType<Script['of']>[number]];
+  const snapshot = snapshotOf(cluster, forgetful);
+  await cluster.written(20);
+  const revert = snapshot();
+  for (const machine of cluster.machines) cluster.crash(machine, true);
+  revert?.();
+  return forgetful;
+}
+
+for (const [name, options] of Object.entries(topologies)) {
+  t.test(`${name}: a disk that forgot its last writes boots first, and gives way`, async (t) => {
+    const cluster = new Script(1, options);
+    const forgetful = await cutPower(cluster);
+    const { revision } = cluster.ghost;
+    const isFirst = (machine: typeof forgetful) =>
+      machine === forgetful || machine.roles.every(({ kind }) => kind !== 'node');
+    for (const machine of cluster.machines.filter(isFirst)) cluster.start(machine);
+    await cluster.pass(5_000);
+    t.equal(cluster.ghost.revision, revision, 'it acknowledges nothing alone');
+    for (const machine of cluster.machines.filter((m) => !isFirst(m))) cluster.start(machine);
+    await cluster.written();
+    await cluster.finish();
+    t.ok(cluster.coverage.met.has('disk forgot'));
+  });
+}
+
+for (const cause of copyCauses) {
+  for (const event of copyEvents) {
+    t.test(`a server is ${cause} and copies slowly, and another ${event}`, async (t) => {
+      const cluster = new Script(2);
+      await cluster.begin();
+      await cluster.written(100);
+      await strikeDuringCopy(cluster, cluster.random, cause, event);
+      t.ok(cluster.coverage.met.has('written beside a long copy'));
+      await cluster.finish(Core.all(cluster));
+    });
+  }
+}
+
+t.test('the machine that replaces one of five gets its vote', async (t) => {
+  const cluster = new Script(3, { servers: { count: 5 } });
+  await cluster.begin();
+  const [lost, added] = [cluster.named('s2'), cluster.add()];
+  cluster.crash(lost, true);
+  cluster.start(added);
+  const serves = () => servingOf(cluster.ghost.decided).some(({ id }) => id === added.id);
+  await cluster.until('s6 serves', serves);
+  t.equal(added.raft, undefined, 'five have a vote');
+  await cluster.done('s2 is removed', removeServer(cluster.operator(), lost.id, 2_000));
+  const left = cluster.machines.filter((machine) => machine !== lost);
+  await cluster.until('s6 votes', () => isComplete(cluster, left));
+  for (const id of ['s1', 's3']) cluster.crash(cluster.named(id), true);
+  await t.resolves(cluster.written(), 'two failures do not stop it');
+});
+
+t.test('of two servers, none acknowledges alone', async (t) => {
+  const cluster = new Script(4);
+  await cluster.begin();
+  await cluster.done('s3 is removed', removeServer(cluster.operator(), 's3', 2_000));
+  cluster.crash(cluster.named('s3'), true);
+  await cluster.written();
+  t.equal(cluster.ghost.decided?.minCopies, 2);
+  const stopped = new Promise<void>((exited) => cluster.stop(cluster.named('s2'), exited));
+  await cluster.done('s2 stops', stopped);
+  const { revision } = cluster.ghost;
+  await cluster.pass(5_000);
+  t.equal(cluster.ghost.revision, revision);
+  cluster.start(cluster.named('s2'));
+  await t.resolves(cluster.written());
+});
