@@ -425,7 +425,7 @@ export interface KeychainClient extends AsyncDisposable {
   reorderChain(ids: readonly string[], options?: ChangeOptions): Promise<void>;
   /** Spares join until the chain has this many members; 0: spares stay replicas. */
   setChainLength(length: number, options?: ChangeOptions): Promise<void>;
-  /** No write is acknowledged before so many members have it; 0: the default, a majority of three or more servers. */
+  /** No write is acknowledged before so many members have it; 0: the default, a majority of the servers. */
   setMinCopies(count: number, options?: ChangeOptions): Promise<void>;
   /**
    * Loses data; for a chain of which no serving member comes back. The chain goes on with the store of the waiting node

@@ -128,7 +128,7 @@ export const chain = group('chain', 'List and change the nodes of the chain.', [
     examples: ['chain min-copies 2'],
     args: {
       '<count>': {
-        help: '0 restores the default, which is a majority if there are three or more servers.',
+        help: '0 restores the default, which is a majority of the servers, and 1 for separate nodes.',
         parse: wholeNumber(0, 64),
       },
     },
