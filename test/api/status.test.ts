@@ -520,3 +520,15 @@ t.test('a limit that is near is one warning, which names the heaviest prefix', a
   t.same(problemsOf(reportAt('watches', 0, 100)), ['limit-reached b']);
   t.same(problemsOf(reportAt('leases')), []);
 });
+
+t.test('a store that has diverged is a problem, and one of a recovery is advice', async (t) => {
+  const reportWith = (reason: string): StatusReport => {
+    const copy = { dir: 'd', reason, at: 1, bytes: 1, clusterId: '', lineage: 1 };
+    const life = { copies: [{ ...copy, mayHoldLostWrites: true }], rivals: [], replacedAt: 0 };
+    const vitals = { ...NodeVitals.decode(Buffer.of()), life };
+    return reportOf([serving('a')], [node('a', { vitals })]);
+  };
+  t.match(reportWith('diverged').problems, [{ kind: 'store-diverged', id: 'a' }]);
+  t.same(reportWith('recovered').problems, []);
+  t.ok(reportWith('recovered').advice.some(({ kind }) => kind === 'store-quarantined'));
+});

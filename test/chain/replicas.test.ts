@@ -1,6 +1,7 @@
 import t from 'tap';
 import { recordLevelKnown } from '../../src/base/record-level.js';
 import { heartbeatOf } from '../../src/chain/protocol/report.js';
+import { transfersMax } from '../../src/chain/protocol/spares.js';
 import { sourceOf } from '../../src/chain/protocol/views.js';
 import type { View } from '../../src/gen/keychaindb/v1/coordinator.js';
 import { everyoneIn } from '../../src/model/view.js';
@@ -273,4 +274,20 @@ t.test('spares form a tree in each zone, and the head feeds none', async (t) => 
   const zones = view(1, 'a@x b@y c@y', `${spares('mn', '@x')} ${spares('opq', '@far')}`);
   t.equal(sources(zones), 'aacoo', 'one stream goes to a zone without a member');
   t.equal(sources(zones, 1), 'cbbac');
+});
+
+t.test('a member sends only so many state transfers at a time', async (t) => {
+  const cluster = new PureCluster();
+  cluster.serve(view(1, 'a'));
+  cluster.put('a', 'k', 'v');
+  cluster.base('a');
+  const waiting = ['v', 'w', 'x', 'y', 'z'];
+  cluster.hold = ({ from, text }) => from === 'a' && /snapshot|chunk|blocks/i.test(text);
+  const shown = { ...view(2, 'a', waiting.join(' ')), records: recordLevelKnown };
+  for (const id of waiting) cluster.start(id);
+  cluster.show(shown, 'a', ...waiting);
+  t.equal(cluster.node('a').state.spares.size, transfersMax);
+  cluster.release();
+  cluster.pass(5 * detectionMs);
+  for (const id of waiting) t.equal(cluster.node(id).state.ledger.watermark.index, 1, id);
 });

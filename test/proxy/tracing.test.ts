@@ -22,6 +22,7 @@ import {
 } from '../../src/rpc/streams/trace-context.js';
 import { RequestMeter } from '../../src/telemetry/request-meter.js';
 import { type Span, SpanKind, spanOf } from '../../src/telemetry/span.js';
+import { changeSpanOf } from '../../src/telemetry/view-spans.js';
 import { getOf, putOf, putResult, refusedResult } from '../support/operations.js';
 import { viewOf } from '../support/views.js';
 
@@ -239,4 +240,15 @@ t.test('requests are counted by verb, status and reason, traced or not', async (
     { verb: 'get', code: 'DEADLINE_EXCEEDED', count: 1 },
   ]);
   t.equal(bench.meter.durations.get('get')?.sum, 10);
+});
+
+t.test('a write links to the changes of the chain through which it has waited', async (t) => {
+  const bench = new Bench();
+  const [before, during] = [viewOf(2, ['a', 'b']), viewOf(3, ['a'])];
+  bench.tracing.viewSeen(before, bench.now - 1);
+  bench.receive(putOf('k', 'v'));
+  bench.now += 700;
+  bench.tracing.viewSeen(during, bench.now);
+  bench.answer((id) => putResult(id));
+  t.same(bench.named('keychaindb.v1.KV/Put')[0]?.links, [changeSpanOf(during)]);
 });

@@ -34,7 +34,7 @@ export async function history(dir: string, flags: HistoryFlags, io: LogIo): Prom
       if (!filter.view(view)) continue;
       count += 1;
       await io.out.line(
-        flags.output === 'json' ? entryJson(kind, view) : row(partOf(view, flags.key)),
+        flags.output === 'json' ? entryJson(kind, view) : row(kind, partOf(view, flags.key)),
       );
     }
     if (block.end.index >= (flags.until ?? Number.POSITIVE_INFINITY)) break;
@@ -53,16 +53,20 @@ function partOf(view: EntryView, key: Uint8Array): EntryView {
 }
 
 /** Widths of the columns. */
-const widths = [10, 6, 24, 14, 32, 8, 32];
+const whatWidth = 32;
+const widths = [10, 6, 24, 14, 32, 8, whatWidth];
 
 function header(kind: FolderKind): string {
   const generation = kind === 'node' ? 'EPOCH' : 'TERM';
   return line(['INDEX', generation, 'TIME', 'TYPE', 'CLIENT', 'BYTES', 'VALUE'], 'TRACE');
 }
 
-function row(view: EntryView): string {
+function row(kind: FolderKind, view: EntryView): string {
   const { entry, type, value } = view;
   const client = entry.request === undefined ? '' : toHex(entry.request.clientId);
+  const what = whatOf(view);
+  // A value is cut at a terminal, but not the cause of an eviction.
+  const fitting = kind === 'node' ? widths : widths.with(-1, Math.max(whatWidth, what.length));
   return line(
     [
       `${entry.index}`,
@@ -71,12 +75,13 @@ function row(view: EntryView): string {
       type,
       client,
       value === undefined ? '' : `${value.byteLength}`,
-      whatOf(view),
+      what,
     ],
     traceIdOf(entry.trace),
+    fitting,
   );
 }
 
-function line(cells: readonly string[], last: string): string {
-  return `${cells.map((cell, i) => filled(cell, widths[i] ?? 0)).join('  ')}  ${last}`.trimEnd();
+function line(cells: readonly string[], last: string, fitting = widths): string {
+  return `${cells.map((cell, i) => filled(cell, fitting[i] ?? 0)).join('  ')}  ${last}`.trimEnd();
 }
