@@ -160,8 +160,8 @@ export const evidence: readonly Mutant[] = [
     'a damaged last member gets no spare to resync from',
     'R18',
     'coordinator/detector/admission.ts',
-    'this.#serving.filter((m) => !isUnreadable(this.#beatOf(m))),',
-    'this.#serving,',
+    'facts.serving.filter((m) => !isUnreadable(facts.beatOf(m))),',
+    'facts.serving,',
   ),
   one(
     'a difference is not narrowed down to its key',
@@ -173,9 +173,9 @@ export const evidence: readonly Mutant[] = [
   one(
     'a damaged survivor goes on before a sound one',
     'R10',
-    'coordinator/detector/detector.ts',
-    'this.#longest(sound.length > 0 ? sound : back)',
-    'this.#longest(back)',
+    'coordinator/detector/reinstatement.ts',
+    '(sound[0] ?? back[0])',
+    'back[0]',
   ),
   one(
     'damage: one store outvotes a rival without a vote',
@@ -222,7 +222,7 @@ export const evidence: readonly Mutant[] = [
   one(
     'damage: a damaged survivor does not wait for a sound one',
     'R10',
-    'coordinator/detector/detector.ts',
+    'coordinator/detector/reinstatement.ts',
     'sound.length > 0 ? 1 : soundStoreDetections',
     '1',
   ),

@@ -39,8 +39,8 @@ export const links: readonly Mutant[] = [
   one(
     'links: a node joins without a proof',
     'N2',
-    'coordinator/detector/detector.ts',
-    'if (!this.#admission.hasProvedLinks(fed)) return undefined;',
+    'coordinator/detector/admission.ts',
+    "  'unproved-link': whyUnproved,\n",
     '',
   ),
   one(
@@ -60,16 +60,16 @@ export const links: readonly Mutant[] = [
   one(
     'links: a JOINING member may hold up commits',
     'N2',
-    'coordinator/detector/links.ts',
-    'return this.#lateJoiner();',
+    'coordinator/detector/evictions.ts',
+    'return facts.links.lateJoiner() && { member, evidence };',
     'return undefined;',
   ),
   one(
     'links: a relapse does not lengthen the proof',
     'N3',
     'chain/protocol/link-health.ts',
-    ' * 2 ** (this.#outages.length - 1)',
-    '',
+    'maxMs: proofDetectionsMax *',
+    'maxMs: proofDetections *',
   ),
   one(
     'links: retransmissions are no evidence',
@@ -110,8 +110,8 @@ export const links: readonly Mutant[] = [
     'links: a lossy member keeps its replacement out',
     'N3',
     'coordinator/detector/admission.ts',
-    'this.#badlyLinked = badlyLinked;',
-    'this.#badlyLinked = [];',
+    ' && !excused.includes(link.peer)',
+    '',
   ),
   one(
     'links: a slow feed counts as silence',
@@ -137,16 +137,16 @@ export const links: readonly Mutant[] = [
   one(
     'links: a catch-up excuses no late heartbeat',
     'N2',
-    'coordinator/detector/detector.ts',
-    'isRecent && ',
-    'false && ',
+    'coordinator/detector/evictions.ts',
+    'return silentMs < catchUpDetections * detectionMs &&',
+    'return false &&',
   ),
   one(
     'links: the leader believes only its own link',
     'N4',
-    'coordinator/detector/detector.ts',
-    'if (isOwn && this.#doubtsSilenceOf(member, this.#now - since)) continue;',
-    '',
+    'coordinator/detector/evictions.ts',
+    'if (!isServing(member) || silentMs >= vouchedDetections * detectionMs) return false;',
+    'if (silentMs >= detectionMs) return false;',
   ),
   one(
     'links: a right eviction lengthens the detection time',

@@ -72,13 +72,6 @@ export const load: readonly Mutant[] = [
     'const kept = attempt(reservation); return await kept.then(',
   ),
   one(
-    'load: a node that starts over is held back again',
-    'R9',
-    'coordinator/detector/flapping.ts',
-    'state === MemberState.SYNCING',
-    'state === MemberState.JOINING',
-  ),
-  one(
     'load: each range passes the queue',
     'fair queue',
     'proxy/fair-queue.ts',

@@ -130,23 +130,23 @@ export const minCopies: readonly Mutant[] = [
   one(
     'copies: an eligible store waits for a member that cannot feed it',
     'C4',
-    'coordinator/detector/detector.ts',
-    '    look.blockedSurvivor() ??\n',
+    'coordinator/detector/reinstatement.ts',
+    ' ?? unblocking(facts)',
     '',
   ),
   one(
     'copies: an operator removes the last intact store',
-    'C4',
+    'C5',
     'coordinator/operator.ts',
-    '      this.#mustKeepIntact({ $case, value: request });\n',
+    '      this.#mustKeepCopies({ $case, value: request });\n',
     '',
   ),
   one(
     'copies: a drain makes the view short',
     'C5',
     'coordinator/registry/registry.ts',
-    '!isShort(next) || ',
-    'next.epoch >= 0 || ',
+    'length >= minCopies ||',
+    'length >= 1 ||',
   ),
   one(
     'copies: slowness or space make the view short',
@@ -158,8 +158,8 @@ export const minCopies: readonly Mutant[] = [
   one(
     'copies: a node that is far behind keeps a near one out',
     'R9',
-    'coordinator/detector/admission.ts',
-    ' || this.#overtakes(next, fed)',
-    '',
+    'coordinator/detector/evictions.ts',
+    'isHopeless || isWanted',
+    'isHopeless',
   ),
 ];

@@ -86,10 +86,10 @@ export const raft: readonly Mutant[] = [
   ),
   one(
     'a vote for whoever asks, however old its log',
-    'Raft §5.4.1',
+    'Raft \u00a75.4.1',
     'raft/election.ts',
-    'const granted = free && isUpToDate(last, durable.log.last);',
-    'const granted = free && isUpToDate(last, last);',
+    'const isAhead = !isUpToDate(last, durable.log.last);',
+    'const isAhead = !isUpToDate(last, last);',
   ),
   one(
     'a coordinator that lost its log votes for others than its sponsor',
@@ -193,8 +193,8 @@ export const raft: readonly Mutant[] = [
     'a member without a vote, as far as it knows, gives none',
     'B7',
     'raft/election.ts',
-    'const granted = free && isUpToDate(last, durable.log.last);',
-    'const granted =\n    free && isVoter(currentGroup(durable).group, state.id) && isUpToDate(last, durable.log.last);',
+    'const granted = free && !isAhead;',
+    'const granted = free && isVoter(currentGroup(durable).group, state.id) && !isAhead;',
   ),
   one(
     'a snapshot cuts the entries behind it, though they match',

@@ -51,7 +51,7 @@ export const replicas: readonly Mutant[] = [
         put: '!member.spare && !mayReinstate(state.view, member)',
       },
       {
-        file: 'coordinator/detector/detector.ts',
+        file: 'coordinator/detector/facts.ts',
         find: 'mayReinstate(view, m) &&',
         put: '(m.spare || mayReinstate(view, m)) &&',
       },
@@ -61,8 +61,8 @@ export const replicas: readonly Mutant[] = [
     'replica: a spare serves as a member without JOINING',
     'R32, R9',
     'coordinator/registry/registry.ts',
-    '{ ...m, state: to }',
-    '{ ...m, state: m.spare ? MemberState.SERVING : to }',
+    'to === MemberState.JOINING ?',
+    'to === MemberState.JOINING && !member.spare ?',
   ),
   one(
     'replica: a member answers before its staged entries are committed',
@@ -82,8 +82,8 @@ export const replicas: readonly Mutant[] = [
     'replica: a source feeds a spare that is ahead of it',
     'R32, R6',
     'chain/protocol/spares.ts',
-    'return index <= ledger.watermark.index || isOtherHistory;',
-    'return index >= 0 || isOtherHistory;',
+    'return watermark.index <= ledger.watermark.index || isOtherHistory;',
+    'return watermark.index >= 0 || isOtherHistory;',
   ),
   one(
     'replica: it stays current when it is cut off',

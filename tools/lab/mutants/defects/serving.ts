@@ -157,7 +157,7 @@ export const users: readonly Mutant[] = [
   one(
     'one member that complains takes the others out',
     'R13',
-    'coordinator/detector/detector.ts',
+    'coordinator/detector/severed.ts',
     'const guilty = serves && !isConfirmed(complaints, of, by) ? by : of;',
     'const guilty = serves && by === of ? by : of;',
   ),

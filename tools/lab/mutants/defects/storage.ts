@@ -212,13 +212,6 @@ export const log: readonly Mutant[] = [
     'const copy = copies.find(',
   ),
   one(
-    'space: a disk that is too small is fed again at once',
-    'R31',
-    'coordinator/detector/stores.ts',
-    '> diskFreeBytes + own',
-    '> Infinity + diskFreeBytes + own',
-  ),
-  one(
     'space: a store is emptied for room again and again',
     'R31',
     'server/stores/policy.ts',
@@ -270,22 +263,22 @@ export const log: readonly Mutant[] = [
   one(
     'space: a member gets no time to free its disk',
     'R31',
-    'coordinator/detector/detector.ts',
-    'if (this.#now - this.#state.filledAt < freeingMs) return undefined;',
+    'coordinator/detector/evictions.ts',
+    'if (now - state.filledAt < freeingMs) return undefined;',
     '',
   ),
   one(
     'space: a member without room is fed',
     'R31',
     'coordinator/detector/admission.ts',
-    '!lacksRoom(this.#state, member, view) &&',
-    '',
+    'lacksRoom(state, node, view) &&',
+    'false &&',
   ),
   one(
     'space: a spare follows until its disk is full',
     'R32',
     'chain/protocol/spares.ts',
-    'else if (isDiskFull(state))',
+    'else if (isTooFullToFollow(state))',
     'else if (now < 0)',
   ),
   one(
