@@ -1,5 +1,4 @@
 import t, { type Test } from 'tap';
-import { timingDefault } from '../../src/base/timing.js';
 import { causes, type Verdict } from '../../src/coordinator/detector/evictions.js';
 import { stuckMsMax } from '../../src/coordinator/detector/limits.js';
 import { LinkSymptom, MemberState, type View } from '../../src/gen/keychaindb/v1/coordinator.js';
@@ -140,9 +139,7 @@ const scenarios: Readonly<Record<Verdict['cause'], Scenario>> = {
     story: 'after a power cut, the store that has forgotten an entry boots first',
     async provoke(chain) {
       for (const id of 'abc') chain.node(id).process = 'frozen';
-      await chain.until('no node is heard', () =>
-        chain.status().nodes.every(({ silentMs }) => Number(silentMs) > timingDefault.detectionMs),
-      );
+      await chain.untilSilent('a', 1);
       chain.node('a').restart();
       await chain.reaches('a', SERVING);
       chain.node('b').says = { last: { generation: 1, index: 2 } };

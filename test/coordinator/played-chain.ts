@@ -201,6 +201,12 @@ export class PlayedChain {
     return this.until(`${id} is in state ${state}`, () => this.stateOf(id) === state);
   }
 
+  /** Resolves when the coordinator has not heard the node for so many detection times. */
+  untilSilent(id: string, detections: number): Promise<void> {
+    const silentMs = () => this.#coordinator.nodes().find((node) => node.id === id)?.silentMs ?? 0;
+    return this.until(`${id} is silent`, () => silentMs() > detections * timing.detectionMs);
+  }
+
   heal(): void {
     for (const node of this.#nodes) node.heal();
   }
