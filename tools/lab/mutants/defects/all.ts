@@ -6,6 +6,7 @@ import { coordinator, sickMembers } from './coordinator.js';
 import { evidence } from './evidence.js';
 import { links } from './links.js';
 import { load } from './load.js';
+import { membership } from './membership.js';
 import { minCopies } from './min-copies.js';
 import { type Mutant, one } from './mutant.js';
 import { ownCluster } from './own-cluster.js';
@@ -23,6 +24,7 @@ export const mutants: readonly Mutant[] = [
   ...chain,
   ...commitNotices,
   ...minCopies,
+  ...membership,
   ...links,
   ...load,
   ...evidence,
