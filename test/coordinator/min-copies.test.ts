@@ -271,9 +271,10 @@ t.test('the chain waits for a survivor whose server is opening its store', async
   const chain = new Chain('a b', 'c');
   chain.restart('a', storeOf('a'), true);
   const { detector, look } = chain.leader({ a: 5, c: 1 });
-  [detector.survivorSince, detector.answering] = [100_000 - openingMsMax + 1, ['b:1']];
+  detector.survivorSince = 0;
+  [detector.openingSince, detector.answering] = [100_000 - openingMsMax + 1, ['b:1']];
   t.equal(look(), '');
-  detector.survivorSince -= 1;
+  detector.openingSince -= 1;
   t.match(look(), 'reinstate a', 'but not for ever');
 });
 
@@ -306,4 +307,67 @@ t.test('servers get the minimum when all of them obey it', async (t) => {
   const waits = (nodes: string, now: number) =>
     awaitsServers(known(nodes), emptyDetector(0), timing, now);
   t.same([waits('a b', 1_000), waits('a b', 60_000), waits('x y', 1_000)], [true, false, false]);
+});
+
+/** A short view in which a was reinstated, and b is eligible. */
+function reinstated(others = 'c', level = records): Chain {
+  const chain = new Chain('a b', others, true, level);
+  chain.restart('a', storeOf('a'), true);
+  chain.change('reinstate', 'a');
+  chain.restart('b');
+  return chain;
+}
+
+t.test(
+  'nobody joins a reinstated store while a survivor that came later opens its own',
+  async (t) => {
+    const chain = reinstated();
+    const { detector, look } = chain.leader({ a: 5, c: 5 });
+    t.match(look(), 'startSync c');
+    detector.answering = ['b:1'];
+    t.equal(look(), '');
+    chain.change('startSync', 'c');
+    chain.change('startJoin', 'c');
+    const { epoch } = chain.state.view;
+    const report = { epoch, id: 'c', incarnation: 1, next: MemberState.SERVING };
+    const joining = chain.leader({ a: 5, c: 5 }, { a: { report } });
+    joining.detector.answering = ['b:1'];
+    t.equal(joining.look(), '');
+    joining.detector.openingSince = 100_000 - openingMsMax;
+    t.match(joining.look(), 'promote c', 'but not for ever');
+  },
+);
+
+t.test('a replica that can never join does not keep a blocked view alive', async (t) => {
+  const { detector, look } = reinstated('c s~spare').leader({ a: 5, b: 5, s: 5 });
+  evicted(detector, 'b', 'late-join', 99_000, MemberState.JOINING);
+  t.match(look(), 'reinstate b');
+});
+
+t.test('a store that has blocked the chain waits until the others have their copies', async (t) => {
+  const staged = { watermark: { generation: 1, index: 5 } };
+  const look = (lasts: Record<string, number>, blockedAt: number): string => {
+    const c = { replica: { current: false, source: 'a' } };
+    const heard = reinstated().leader(lasts, { b: staged, c });
+    evicted(heard.detector, 'b', 'blocked', blockedAt);
+    // A promotion gives the others more time.
+    heard.detector.losses.servingSince = blockedAt + 1;
+    return heard.look();
+  };
+  t.match(look({ a: 5, b: 6, c: 5 }, 99_000), 'startSync c');
+  t.equal(look({ a: 5, b: 6, c: 1 }, 50_000), '');
+  t.match(look({ a: 5, b: 6, c: 5 }, 50_000), 'reinstate b', 'then it gets another turn');
+  t.match(look({ a: 5, b: 6 }, 50_000), 'reinstate b', 'as it does if too few others come');
+});
+
+t.test('in an older view, a node that has failed lets another one make its copy', async (t) => {
+  const chain = reinstated('c', records - 1);
+  const look = (): string => {
+    const heard = chain.leader({ a: 5, b: 5, c: 1 });
+    evicted(heard.detector, 'b', 'late-join', 99_000, MemberState.JOINING);
+    return heard.look();
+  };
+  t.match(look(), 'startSync c');
+  chain.change('startSync', 'c');
+  t.equal(look(), '');
 });

@@ -7,7 +7,14 @@ import {
 } from '../../gen/keychaindb/v1/chain.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { EntryId } from '../../gen/keychaindb/v1/log.js';
-import { type Name, processIn, sameName, servesIn, servingOf, sparesOf } from '../../model/view.js';
+import {
+  followersOf,
+  type Name,
+  processIn,
+  sameName,
+  servesIn,
+  servingOf,
+} from '../../model/view.js';
 import { holds } from '../ledger/epoch-ranges.js';
 import {
   type AskedRange,
@@ -185,12 +192,12 @@ export function onRangeRolled(turn: Turn, input: Input<'RangeRolled'>): void {
   if (turn.state.comparison.round === undefined) beginRound(turn, now);
 }
 
-/** The pass keeps to half of the share. All spares together ask a member for no more than that. */
+/** The pass keeps to half of the share. All followers together ask a member for no more than that. */
 function nextRoundAt({ state }: Turn, { to }: RangeHash, now: number): number {
   const { comparison, active, replica } = state;
   const { pace, round, ends } = comparison;
   if (beyond(ends, to).length > 0) return now;
-  const askers = replica.isCurrent && active ? Math.max(1, sparesOf(active).length) : 1;
+  const askers = replica.isCurrent && active ? Math.max(1, followersOf(active).length) : 1;
   const pause = Math.max(pauseMsMin, (round?.tookMs ?? 0) * ((2 * askers) / pace.share - 1));
   return now + (equalBytes(to, stateEnd) ? Math.max(pause, pace.intervalMs) : pause);
 }

@@ -4,13 +4,13 @@ import { MemberState, Standing, type View } from '../../gen/keychaindb/v1/coordi
 import { overlaps } from '../../model/operations/key-range.js';
 import {
   everyoneIn,
+  followersOf,
   isServing,
   type Name,
   processIn,
   sameName,
   servesIn,
   servingOf,
-  sparesOf,
 } from '../../model/view.js';
 import type { PeerHash, Vote } from './comparison.js';
 import {
@@ -158,7 +158,7 @@ export function onDisputed(turn: Turn, by: Name, epoch: number, message: Dispute
 }
 
 /**
- * A node that the sender has not compared does not know its side until its first poll. No poll reaches a spare, so what others say about
+ * A node that the sender has not compared does not know its side until its first poll. No poll reaches a follower, so what others say about
  * one is not taken over: the nodes would pass it on to each other for ever.
  */
 function supposedRivals(
@@ -167,8 +167,8 @@ function supposedRivals(
   { rivals }: Disputed,
   isAlly: boolean,
 ): readonly StoreName[] {
-  const spares = sparesOf(view).map(storeNameOf);
-  const named = spares.includes(sender) ? [] : without(rivals, spares);
+  const followers = followersOf(view).map(storeNameOf);
+  const named = followers.includes(sender) ? [] : without(rivals, followers);
   return named.length === 0 || isAlly ? named : [...named, sender];
 }
 

@@ -21,8 +21,9 @@ import type { Turn } from './turn.js';
 import { followsIn, sourceOf } from './views.js';
 
 /*
- * Which links the nodes outside the chain keep (R32): spares, and members that catch up. The links themselves are those of the chain (upstream.ts, downstream.ts), with two differences: they
- * carry committed entries only, and so they outlast epochs.
+ * Which links the followers outside the chain keep (R32): spares, and members that catch up. In the names of links and events, "spare"
+ * stands for both. The links themselves are those of the chain (upstream.ts, downstream.ts), with two differences: they carry committed
+ * entries only, and so they outlast epochs.
  */
 
 /** Detection times between two offers to a spare that follows another node than it should. */
@@ -36,7 +37,7 @@ export function tickSpares(turn: Turn, now: number): void {
   offerFeeds(turn, now);
 }
 
-/** A spare leaves a source that doesn't answer its hello, or sends nothing although the chain has committed more: it may be cut off itself. */
+/** A follower leaves a source that doesn't answer its hello, or sends nothing although the chain has committed more: it may be cut off itself. */
 function watchSource(turn: Turn, now: number): void {
   const { state } = turn;
   const { up, ledger, replica, sparing, timing } = state;
@@ -54,7 +55,7 @@ function watchSource(turn: Turn, now: number): void {
   else if (now - sparing.progress.at > timing.detectionMs) closeUp(turn, 'the feed stands still');
 }
 
-/** Answers the hellos of spares. One that can't be answered for a detection time is sent on to its next source. */
+/** Answers the hellos of followers. One that can't be answered for a detection time is sent on to its next source. */
 export function feedSpares(turn: Turn, now: number): void {
   const { state } = turn;
   for (const hello of state.hellos.filter(({ isSpare }) => isSpare)) {
@@ -117,7 +118,7 @@ export function onFeedOffer(turn: Turn, from: Name): void {
   sparing.dials = 0;
 }
 
-/** Does the link of this spare to its source go on in the view? */
+/** Does the link of this follower to its source go on in the view? */
 export function keepsSource({ up, self }: NodeState, view: View): boolean {
   if (up?.isSpare !== true || !followsIn(view, self)) return false;
   return servesIn(view, up.to) || followsIn(view, up.to);

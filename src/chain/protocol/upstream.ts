@@ -36,7 +36,7 @@ export function dialPredecessor(turn: Turn): void {
     ? sourceOf(active, state.self, state.sparing.dials)
     : predecessorOf(active, state.self);
   if (predecessor === undefined || isTooFullToSync(state)) return;
-  // Each link has its own window, so a spare with a hung disk would fill its memory link by link.
+  // Each link has its own window, so a follower with a hung disk would fill its memory link by link.
   if (isSpare && (isTooFullToFollow(state) || ledger.synced.index < ledger.watermark.index)) return;
   const dial = state.nextDial;
   turn.emit({ type: 'UpDialed', dial, to: predecessor, isSpare });
@@ -70,7 +70,7 @@ export function onPredecessorSaid(turn: Turn, input: Input<'PredecessorSaid'>): 
   const { up, active } = state;
   if (state.removed || active === undefined || up === undefined) return;
   if (message.dial !== up.dial || !isForMe(state, message.header)) return;
-  // For a spare only an answer counts: a source that only sends pings would keep it waiting for ever.
+  // For a follower outside the chain only an answer counts: a source that only sends pings would keep it waiting for ever.
   if (up.isSpare && message.watermark === undefined) return;
   turn.emit({ type: 'UpHeard', now });
   if (!sameName(message.header.from, up.to)) return;

@@ -33,6 +33,10 @@ const rules = {
   'longer-log': (node, facts) =>
     facts.isLonger(node) && 'its log is the longest: the chain goes on from its store',
   'older-source': whyOlderSource,
+  opening: (_, { unproven, awaited }) =>
+    unproven !== undefined &&
+    awaited !== undefined &&
+    `${awaited.id} is opening its store, which may have the longest log`,
   'not-needed': (node, facts) =>
     node.spare && !isFed(node) && !isWanted(node, facts) && 'a spare: the chain is long enough',
   'no-space': (node, { state, view }) =>
@@ -73,8 +77,8 @@ export function nextToJoin(facts: Facts): Member | undefined {
   const usualMs = Math.ceil(promiseMs(timing.readLeaseMs, timing.drift));
   const spares = sparesWanted(facts);
   const keysOf = (m: Member): readonly number[] => [
-    Number(!facts.isCurrent(m)),
     Math.max(0, state.losses.failedAt(m.id)),
+    Number(!facts.isCurrent(m)),
     Number(!isEligible(view, m)),
     Number((facts.beatOf(m)?.bootWaitMs ?? 0) > usualMs),
     m.spare ? 1 + spares.indexOf(m) : 0,

@@ -114,9 +114,10 @@ function joinStep(facts: Facts): RegistryCommand | undefined {
       ? change('startJoin', fed, facts)
       : undefined;
   // Before its boot wait is over, the member could not activate a view in which it serves (R5): the chain would stand still.
-  const mayServe = facts.beatOf(fed)?.bootWaitMs === 0 && !obstacles.includes('older-source');
+  const mayServe = facts.beatOf(fed)?.bootWaitMs === 0;
+  const isDoubted = obstacles.includes('older-source') || obstacles.includes('opening');
   const isReported = fed.state === MemberState.JOINING && report.next === MemberState.SERVING;
-  return isReported && mayServe ? change('promote', fed, facts) : undefined;
+  return isReported && mayServe && !isDoubted ? change('promote', fed, facts) : undefined;
 }
 
 type Change = NonNullable<ChangeView['change']>['$case'];

@@ -234,7 +234,7 @@ function unready(facts: Facts): Finding | undefined {
 }
 
 function isReady(node: Member | undefined, facts: Facts): boolean {
-  return node !== undefined && facts.isCurrent(node);
+  return node !== undefined && facts.isCurrent(node) && !facts.hasFailed(node);
 }
 
 /** R32: a spare leaves a chain that is longer than it should be, once all members work in it. */

@@ -6,11 +6,11 @@ import {
   type View,
 } from '../../gen/keychaindb/v1/coordinator.js';
 import type { EntryId } from '../../gen/keychaindb/v1/log.js';
-import { isEligible, mayReinstate, servingOf } from '../../model/view.js';
+import { everyoneIn, isEligible, isSurvivor, mayReinstate, servingOf } from '../../model/view.js';
 import { mayBeReinstated } from '../registry/min-copies.js';
 import { noProgress, type RegistryState } from '../registry/registry-state.js';
 import { isSound } from './evidence.js';
-import { copiesToKeep } from './limits.js';
+import { copiesToKeep, openingMsMax } from './limits.js';
 import { BadLinks } from './links.js';
 import { whyOlderCopy } from './older-copy.js';
 import { type DetectorState, isHeard } from './state.js';
@@ -80,6 +80,11 @@ export class Facts {
     return beat?.replica?.current === true || (beat?.incomplete === false && !this.lagOf(member));
   }
 
+  /** Has the node failed to work with the present serving members? */
+  hasFailed({ id }: Member): boolean {
+    return Number.isFinite(this.state.losses.failedAt(id));
+  }
+
   /** Does the node wait with a complete store of this lineage? */
   isPresent(member: Member): boolean {
     return (
@@ -97,6 +102,22 @@ export class Facts {
       .filter((m) => mayReinstate(view, m) && (!m.drained || isEligible(view, m)))
       .filter((m) => this.isPresent(m) && this.olderCopy(m) === '')
       .sort((a, b) => compareEntries(this.lastOf(b), this.lastOf(a)));
+  }
+
+  /** R10: a survivor whose server votes already. Its node speaks only when it has opened its store, which may have the longest log. */
+  get opening(): Member | undefined {
+    const { view, state, timing, now } = this;
+    const isSilent = ({ id }: Member): boolean =>
+      now - (state.heard.get(id)?.at ?? Number.NEGATIVE_INFINITY) >= timing.detectionMs;
+    return everyoneIn(view).find(
+      (m) => isSurvivor(view, m) && state.answering.includes(m.address) && isSilent(m),
+    );
+  }
+
+  /** That survivor, for as long as the chain waits for it. */
+  get awaited(): Member | undefined {
+    const { openingSince = this.now } = this.state;
+    return this.now - openingSince < openingMsMax ? this.opening : undefined;
   }
 
   /** R10: why the member's store is known to lack committed entries; '' if it may be complete. */

@@ -1,12 +1,19 @@
 import { equalBytes } from '../../base/bytes.js';
 import { catchUpDetections } from '../../base/timing.js';
 import type { Member } from '../../gen/keychaindb/v1/coordinator.js';
-import { everyoneIn, fedOf, isShort, isSurvivor } from '../../model/view.js';
-import { waitingNodes } from './admission.js';
+import {
+  everyoneIn,
+  fedOf,
+  isFed,
+  isServing,
+  isShort,
+  levelOfFollowers,
+} from '../../model/view.js';
+import { obstaclesOf, waitingNodes } from './admission.js';
 import type { Verdict } from './evictions.js';
 import { isSound } from './evidence.js';
 import type { Facts } from './facts.js';
-import { blockedDetections, openingMsMax, soundStoreDetections, stuckMsMax } from './limits.js';
+import { blockedDetections, soundStoreDetections, stuckMsMax } from './limits.js';
 
 /*
  * R10: the chain goes on from one waiting store, and the longest log wins. The verdict names that store; its cause is that of the members
@@ -14,8 +21,10 @@ import { blockedDetections, openingMsMax, soundStoreDetections, stuckMsMax } fro
  */
 
 export function reinstatement(facts: Facts): Verdict | undefined {
+  const { state, now } = facts;
+  state.openingSince = facts.opening && Math.max(state.openingSince ?? now, state.leaderSince);
   if (!facts.isServed) return afterLoss(facts);
-  facts.state.survivorSince = undefined;
+  state.survivorSince = undefined;
   return isShort(facts.view) ? (longerLog(facts) ?? unblocking(facts)) : undefined;
 }
 
@@ -36,31 +45,30 @@ function afterLoss(facts: Facts): Verdict | undefined {
     : serving.every((s) => back.some((m) => equalBytes(s.storeId, m.storeId)));
   const detections = sound.length > 0 ? 1 : soundStoreDetections;
   if (!isAll && waitedMs < detections * timing.detectionMs) return undefined;
-  if (waitedMs < openingMsMax && isAnyOpening(facts)) return undefined;
+  if (facts.awaited !== undefined) return undefined;
   const member = isFirst ? first : (sound[0] ?? back[0]);
   const evidence = `no serving member was heard: the chain goes on from ${member?.id}`;
   return member && { member, cause: 'silent', evidence };
 }
 
-/** A server votes at once, and its node speaks only when it has opened its store, which may have the longest log. */
-function isAnyOpening({ view, state, timing, now }: Facts): boolean {
-  const isHeard = ({ id }: Member): boolean =>
-    now - (state.heard.get(id)?.at ?? Number.NEGATIVE_INFINITY) < timing.detectionMs;
-  return everyoneIn(view).some(
-    (m) => isSurvivor(view, m) && state.answering.includes(m.address) && !isHeard(m),
-  );
-}
-
-/** A reinstated store never makes an eligible one cut its log. If that one has just blocked the chain, the others get their chance first. */
+/** A reinstated store never makes an eligible one cut its log, unless that one has blocked the chain. */
 function longerLog(facts: Facts): Verdict | undefined {
-  const { unproven, state, timing, now } = facts;
-  const member = facts.survivors.find((m) => facts.isLonger(m));
+  const { unproven } = facts;
+  const member = facts.survivors.find((m) => facts.isLonger(m) && !isSetBack(m, facts));
   if (member === undefined || unproven === undefined) return undefined;
-  const failedMs = now - state.losses.failedAt(member.id);
-  if (failedMs < 2 * blockedDetections * timing.detectionMs) return undefined;
   const [own, other] = [unproven, member].map((m) => facts.lastOf(m).index);
   const evidence = `the log of ${unproven.id} ends with entry ${own}, and that of ${member.id} with ${other}`;
   return { member, cause: 'shorter-log', evidence };
+}
+
+/** C4: a store that has blocked the chain gets its next turn when the others have made their copies, and had the time to join. */
+function isSetBack({ id }: Member, facts: Facts): boolean {
+  const { view, state, timing, now, serving } = facts;
+  if (state.losses.evictionOf(id)?.cause !== 'blocked') return false;
+  if (now - state.losses.servingSince < 2 * blockedDetections * timing.detectionMs) return true;
+  const coming = comingNodes(facts);
+  const isEnough = serving.length + coming.length >= (view.minCopies ?? 1);
+  return isEnough && coming.some((m) => !facts.isCurrent(m));
 }
 
 /**
@@ -72,14 +80,24 @@ function unblocking(facts: Facts): Verdict | undefined {
   const { minCopies = 1 } = view;
   if (fedOf(view) !== undefined || serving.length + waitingNodes(facts).length < minCopies) return;
   if (now - state.losses.servingSince < blockedDetections * timing.detectionMs) return undefined;
-  const hasFailed = ({ id }: Member): boolean => Number.isFinite(state.losses.failedAt(id));
-  const coming = view.others.filter(
-    (m) => !hasFailed(m) && (facts.isCurrent(m) || isCatchingUp(m, facts)),
-  );
-  const member = facts.survivors.find((m) => hasFailed(m) && isSound(facts.beatOf(m)));
-  if (member === undefined || serving.length + coming.length >= minCopies) return undefined;
+  const member = facts.survivors.find((m) => facts.hasFailed(m) && isSound(facts.beatOf(m)));
+  if (member === undefined || serving.length + comingNodes(facts).length >= minCopies) return;
   const evidence = `${member.id} could not join, and too few others can: the chain goes on from ${member.id}`;
   return { member, cause: 'blocked', evidence };
+}
+
+/** The nodes that need only time to join the present members. In an older view, a node can catch up only when it has the place. */
+function comingNodes(facts: Facts): readonly Member[] {
+  const { view } = facts;
+  const isOnItsWay = (m: Member): boolean =>
+    facts.isCurrent(m) ||
+    isCatchingUp(m, facts) ||
+    (facts.hears(m) && (isFed(m) || view.records < levelOfFollowers));
+  const mayJoin = (m: Member): boolean =>
+    obstaclesOf(m, facts).every(({ kind }) => kind === 'behind' || kind === 'opening');
+  return everyoneIn(view).filter(
+    (m) => !isServing(m) && !facts.hasFailed(m) && isOnItsWay(m) && mayJoin(m),
+  );
 }
 
 /** Its own catch-up may hold up the heartbeats of a node (N2). */

@@ -55,6 +55,8 @@ export interface DetectorState {
   >;
   /** Since when a survivor has waited to be reinstated. */
   survivorSince: number | undefined;
+  /** Since when the store of a survivor has been opening. */
+  openingSince: number | undefined;
   /** When the disks of the serving members were last seen to fill together. */
   filledAt: number;
   readonly losses: Losses;
@@ -75,6 +77,7 @@ export function emptyDetector(now: number): DetectorState {
     viewSince: now,
     suspected: new Map(),
     survivorSince: undefined,
+    openingSince: undefined,
     filledAt: Number.NEGATIVE_INFINITY,
     losses: new Losses(now),
     answering: [],

@@ -46,7 +46,7 @@ export async function takeJoiningStep(
   roles?: Pick<RunningRoles, 'node' | 'coordinator'> & {
     isOver(): boolean;
     /** Any other step is not taken. */
-    readonly only?: JoiningStep['type'];
+    readonly only?: readonly JoiningStep['type'][];
   },
 ): Promise<JoiningStep & { readonly coordinators: readonly string[] }> {
   const id = roles?.node.id ?? server.id;
@@ -57,7 +57,7 @@ export async function takeJoiningStep(
     const own = { ...joinerOf(server), id, isRunning, coordinator };
     const step = joiningStep(own, facts);
     const coordinators = facts.group.members.map((member) => member.address);
-    if (roles?.isOver() === true || (roles?.only ?? step.type) !== step.type)
+    if (roles?.isOver() === true || roles?.only?.includes(step.type) === false)
       return { type: 'wait', why: '', coordinators };
     if (isRunning ? step.type === 'addCoordinator' : step.type !== 'wait') {
       const answering = facts.group.members.filter((member) =>
@@ -163,12 +163,14 @@ export async function takeFreeVote(
 ): Promise<(() => Promise<void>) | undefined> {
   const { node, isStopping } = roles;
   for (; !isStopping(); await pause(server.host.clock, freeVoteMs)) {
-    if (node.announced.length >= coordinatorsMax || !node.isFullMember) continue;
-    const admin = verbsOf(node.announced, server.host);
+    // A join whose answer was lost has left a learner at this address.
+    const others = node.announced.filter((at) => at !== joinerOf(server).address);
+    if (others.length >= coordinatorsMax || !node.isFullMember) continue;
+    const admin = verbsOf(others, server.host);
     const step = await takeJoiningStep(server, admin, {
       ...roles,
       isOver: isStopping,
-      only: 'addCoordinator',
+      only: ['removeCoordinator', 'addCoordinator'],
     });
     if (step.type === 'addCoordinator') return () => storeVote(server, step.name);
   }

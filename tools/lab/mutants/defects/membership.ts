@@ -82,8 +82,29 @@ export const membership: readonly Mutant[] = [
     'longest log: a JOINING member fills the view of an older copy',
     'R10',
     'coordinator/detector/detector.ts',
-    " && !obstacles.includes('older-source')",
+    "obstacles.includes('older-source') || ",
     '',
+  ),
+  one(
+    'longest log: a JOINING member fills the view while a survivor opens its store',
+    'R10',
+    'coordinator/detector/detector.ts',
+    " || obstacles.includes('opening')",
+    '',
+  ),
+  one(
+    'blocked: a node that can never join counts as coming',
+    'C4',
+    'coordinator/detector/reinstatement.ts',
+    ' && mayJoin(m)',
+    ' && (mayJoin(m) || true)',
+  ),
+  one(
+    'blocked: the longer log returns before the others have their copies',
+    'C4',
+    'coordinator/detector/reinstatement.ts',
+    'return isEnough && coming.some(',
+    'return isEnough && coming.slice(0, 0).some(',
   ),
   one(
     'longest log: an eligible follower cuts its staged entries',
@@ -96,7 +117,7 @@ export const membership: readonly Mutant[] = [
     'longest log: no wait for a survivor that opens its store',
     'R10',
     'coordinator/detector/reinstatement.ts',
-    'if (waitedMs < openingMsMax && isAnyOpening(facts)) return undefined;',
+    'if (facts.awaited !== undefined) return undefined;',
     '',
   ),
   one(
@@ -109,9 +130,9 @@ export const membership: readonly Mutant[] = [
   one(
     'longest log: a survivor that never opens its store stops the chain',
     'R10',
-    'coordinator/detector/reinstatement.ts',
-    'waitedMs < openingMsMax && ',
-    '',
+    'coordinator/detector/facts.ts',
+    'this.now - openingSince < openingMsMax',
+    'this.now - openingSince < openingMsMax * 1e9',
   ),
   one(
     'followers: a node that is behind gets the place',

@@ -2,8 +2,10 @@
  * The members change while one server copies the data over a slow link. A majority has the data all the time, and must take writes
  * without waiting for the copy. These events use KeychainDB's commands, so no day of etcd has them.
  */
+
 import { setTimeout } from 'node:timers/promises';
 import { MemberState } from '../../../../src/gen/keychaindb/v1/coordinator.js';
+import { everyoneIn } from '../../../../src/model/view.js';
 import { until } from '../../base/until.js';
 import { servingIds } from '../../processes/cluster.js';
 import type { Run } from '../run/run.js';
@@ -18,6 +20,8 @@ const megabits = 1;
 const stepMs = 30_000;
 /** Milliseconds for which the name of a restarted server still points to its old address. */
 const undialledMs = 8_000;
+/** A node copies while it waits, and one of an older release in the place behind the tail. */
+const copying: readonly MemberState[] = [MemberState.WAITING, MemberState.SYNCING];
 
 export const slowCopies: Readonly<Record<string, DayEvent>> = {
   // A server that has never had the data must not raise the number of copies that a write needs.
@@ -88,8 +92,8 @@ async function duringNewCopy(
 async function duringCopy(run: Run, copier: string, work: () => Promise<unknown>): Promise<void> {
   await run.network.limit(copier, megabits);
   await run.start([copier]);
-  await run.lab.until(`${copier} copies`, ({ members }) =>
-    members.some(({ id, state }) => id === copier && state === MemberState.SYNCING),
+  await run.lab.until(`${copier} copies`, (view) =>
+    everyoneIn(view).some(({ id, state }) => id === copier && copying.includes(state)),
   );
   await expectWrites(run, copier);
   await work();
