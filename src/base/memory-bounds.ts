@@ -1,8 +1,8 @@
 import { memoryLimitBytes } from './process-usage.js';
 
 /*
- * The memory budget of a server. All of it follows from one number, the limit of its container or machine, which is fixed for the
- * life of a process.
+ * The memory budget of a server. All of it follows from one number, the limit of its container or machine. Buffers keep the size
+ * that the limit at the start gave them; the heap, the index and the value cache follow a later change.
  *
  * The buffers that grow with the load have their full size from `ampleBytes` on, and shrink with the limit. docs/limits.md shows their
  * table (`npm run docs`). No load fills all of them at once, so their sum may exceed a small limit. The resident size decides the

@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
+import { cgroupLimitBytes } from './cgroup-memory.js';
 import { systemClock } from './clock.js';
 
 /** The resources that a process uses, as a port. */
@@ -25,7 +26,9 @@ export const systemUsage: ProcessUsage = {
     const { user, system } = process.cpuUsage();
     return (user + system) / 1_000;
   },
-  limitBytes: memoryLimitBytes(),
+  get limitBytes(): number {
+    return memoryLimitBytes();
+  },
   uptimeMs: () => process.uptime() * 1_000,
   residentBytes() {
     try {
@@ -64,10 +67,34 @@ function shareOfFiles(): number {
   }
 }
 
-/** The memory of the container, or else of the machine. */
+let limit = { bytes: Number.POSITIVE_INFINITY, until: Number.NEGATIVE_INFINITY };
+const limitValidMs = 2_000;
+/** Read once: a machine with many containers has thousands of mounts. */
+let mountinfo: string | undefined;
+
+/** The memory of the container or unit, or else of the machine. An operator may change it while the process runs. */
 export function memoryLimitBytes(): number {
-  // Without a limit of its container, the process reports 0 or a huge number.
-  return Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
+  const now = systemClock.monotonic();
+  if (now < limit.until) return limit.bytes;
+  let { bytes } = limit;
+  try {
+    mountinfo ??= readIfThere('/proc/self/mountinfo') ?? '';
+    bytes = cgroupLimitBytes(mountinfo, readIfThere);
+  } catch {
+    // The process is out of descriptors or memory, so the last reading stays.
+  }
+  limit = { bytes: Math.min(totalmem(), bytes), until: now + limitValidMs };
+  return limit.bytes;
+}
+
+function readIfThere(path: string): string | undefined {
+  try {
+    return readFileSync(path, 'utf8');
+  } catch (error) {
+    const { code = '' } = error as NodeJS.ErrnoException;
+    if (['EMFILE', 'ENFILE', 'ENOMEM'].includes(code)) throw error;
+    return undefined;
+  }
 }
 
 /** The share of its limit from which on the heap counts as full. Near the limit V8 does little but collect, and then aborts. */

@@ -56,7 +56,7 @@ import { isDamaged } from './protocol/disputes.js';
 import type { ChainEvent } from './protocol/events.js';
 import type { ChainEffect, ChainInput, WipeCause } from './protocol/inputs.js';
 import { heartbeatOf } from './protocol/report.js';
-import { hasUselessPart, spaceReport } from './protocol/space.js';
+import { hasUselessPart, indexBound, spaceReport } from './protocol/space.js';
 import { type Remembered, startState } from './protocol/start.js';
 import type { NodeIdentity, NodeState } from './protocol/state.js';
 import { mayPeerShow } from './protocol/views.js';
@@ -439,7 +439,15 @@ export class NodeHandle {
     const health = this.#options.health?.();
     const isHeapFull =
       health !== undefined && health.heapBytes >= heapFullShare * health.heapBytesMax;
-    const space = { disk: records.space(), dataBytes, pastVersions, keys: live.keys, isHeapFull };
+    const memoryBytes = this.#options.usage?.limitBytes;
+    const space = {
+      disk: records.space(),
+      dataBytes,
+      pastVersions,
+      keys: live.keys,
+      isHeapFull,
+      memoryBytes,
+    };
     this.#loop.give({ type: 'Ticked', now, wall, space, clockCorrectionMs });
     const uses = this.#tickets.report(now);
     if (uses.length > 0) this.#loop.give({ type: 'TokensUsed', uses, now });
@@ -534,9 +542,9 @@ export class NodeHandle {
   }
 
   #usage(): Usage {
-    const { ledger, bounds } = this.state;
+    const { ledger } = this.state;
     const { index } = this.versions;
-    const max = bounds.keysMax ?? Number.POSITIVE_INFINITY;
+    const max = indexBound(this.state, 'keysMax');
     const keys = { count: index.live.keys, max, sample: () => index.sample(sampleMax) };
     return { leases: ledger.leases, users: ledger.committedUsers, keys, watches: this.watches };
   }

@@ -2,6 +2,7 @@ import { combineLatest } from 'rxjs';
 import { addressOf, dialedHere, isWildcard } from '../base/address.js';
 import { KeychainError } from '../base/errors.js';
 import { exitCodes } from '../base/exit-codes.js';
+import { memoryLimitBytes } from '../base/process-usage.js';
 import { comparePaceDefault } from '../chain/protocol/comparison.js';
 import { indexBytesOfVersion, offHeapBytesOfKey } from '../chain/store/limits.js';
 import { checkRestore } from '../copy/backup/restore-mark.js';
@@ -225,6 +226,7 @@ function nodeOf(flags: Omit<NodeFlags, 'coordinators'>): NodeConfig {
   const bounds = {
     bytesMax: flags.logBytesMax,
     entriesMax: flags.logEntriesMax,
+    memoryBytes: memoryLimitBytes(),
     versionsMax: Math.floor(quarterOfMemory() / indexBytesOfVersion),
     keysMax: Math.floor(quarterOfMemory() / offHeapBytesOfKey),
     ...(historyAge !== undefined && { historyAgeMs: historyAge }),

@@ -1,4 +1,5 @@
 import t from 'tap';
+import { fillOf } from '../../src/chain/protocol/retention.js';
 import { canRewrite, isTight, spaceReport } from '../../src/chain/protocol/space.js';
 import { PureCluster, timing } from '../support/pure-cluster.js';
 import { view } from '../support/views.js';
@@ -70,6 +71,23 @@ t.test('a head refuses growth when the rows of its keys fill their memory', asyn
   });
   t.same(outcomes, ['committed 2', 'DISK_FULL']);
   t.match(spaceReport(state).noSpace, 'the memory limit of a allows 10 keys');
+});
+
+t.test('the bounds of the index follow a change of the memory limit', async (t) => {
+  const c = chain();
+  const { state } = c.node('a');
+  const bounds = { ...state.bounds, keysMax: 10, versionsMax: 10, memoryBytes: 1_000 };
+  Object.assign(state, { bounds });
+  const outcomes = [1_000, 2_000, 500].map((memoryBytes) => {
+    const space = { disk: undefined, dataBytes: 0, keys: 5, pastVersions: 2, memoryBytes };
+    c.give('a', { type: 'Ticked', now: c.now, wall: c.wall, space });
+    return [fillOf(state), put(c)];
+  });
+  t.same(outcomes, [
+    [0.2, 'committed 2'],
+    [0.1, 'committed 3'],
+    [0.4, 'DISK_FULL'],
+  ]);
 });
 
 t.test('R17: a node that waits gives up its partial snapshot when the disk fills', async (t) => {

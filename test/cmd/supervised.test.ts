@@ -28,9 +28,11 @@ t.test('a process notifies systemd, if that waits for it', async (t) => {
 
 t.test('the heap is sized by the memory, unless the operator has set its sizes', async (t) => {
   const script = (gibibytes: number): string => `
-    (await import('node:os')).default.totalmem = () => 2 ** 40;
+    (await import('node:os')).default.totalmem = () => ${gibibytes} * 2 ** 30;
+    const { default: fs, readFileSync } = await import('node:fs');
+    const read = readFileSync;
+    fs.readFileSync = (path, ...rest) => (path === '/proc/self/cgroup' ? '' : read(path, ...rest));
     (await import('node:module')).syncBuiltinESMExports();
-    process.constrainedMemory = () => ${gibibytes} * 2 ** 30;
     process.execve = (_, args) => console.log(args.at(-1));
     (await import('./host/heap-limit.js')).fitHeapToMemory();`;
   t.equal(evaluated(script(64), {}), '--max-old-space-size=32768\n');

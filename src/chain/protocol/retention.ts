@@ -5,7 +5,7 @@ import { isServing, sameName } from '../../model/view.js';
 import { holds } from '../ledger/epoch-ranges.js';
 import type { LogMark } from '../ledger/log-range.js';
 import { joinReport } from './report.js';
-import { isTight } from './space.js';
+import { indexBound, isTight } from './space.js';
 import type { NodeState, SpareLink } from './state.js';
 import { successorOf } from './views.js';
 
@@ -21,10 +21,11 @@ const followerFactor = 2;
 const baseStepBytes = 32 << 20;
 
 /** The part of its bounds that history takes, in the log or in the index; above 1 the log is full. */
-export function fillOf({ kept, ledger, bounds, space }: NodeState): number {
+export function fillOf(state: NodeState): number {
+  const { kept, ledger, bounds, space } = state;
   const bytes = ledger.bytes - kept.base.bytes;
   const entries = ledger.last.index - kept.base.id.index;
-  const ofIndex = (space.reading.pastVersions ?? 0) / (bounds.versionsMax ?? Infinity);
+  const ofIndex = (space.reading.pastVersions ?? 0) / indexBound(state, 'versionsMax');
   return Math.max(bytes / bounds.bytesMax, entries / bounds.entriesMax, ofIndex);
 }
 

@@ -167,6 +167,13 @@ export function spaceReport({ space, bounds }: NodeState): SpaceReport {
   };
 }
 
+/** A bound of the index under the present memory limit. */
+export function indexBound({ bounds, space }: NodeState, name: 'keysMax' | 'versionsMax'): number {
+  const { memoryBytes: atStart } = bounds;
+  const { memoryBytes: present } = space.reading;
+  return Math.floor((bounds[name] ?? Infinity) * (atStart && present ? present / atStart : 1));
+}
+
 /** Has the disk room for the output of a compaction? One that fails ends the process. */
 export function canRewrite({ space }: NodeState, bytes: number): boolean {
   return (space.reading.disk?.freeBytes ?? Infinity) > Math.min(bytes, compactionBytesMax);
@@ -203,7 +210,7 @@ function whatIsShort(
     const why = `the data and its history have reached the quota of ${bounds.quotaBytes} bytes (--quota-bytes)`;
     return { cause: NoSpaceCause.QUOTA, why };
   }
-  const { keysMax = Infinity } = state.bounds;
+  const keysMax = indexBound(state, 'keysMax');
   if ((space.reading.keys ?? 0) >= keysMax) {
     const why = `the memory limit of ${state.self.id} allows ${keysMax} keys`;
     return { cause: NoSpaceCause.HEAP, why };

@@ -232,6 +232,8 @@ export interface SpaceReading {
   /** Versions in the index that the newest state does not show. */
   readonly pastVersions?: number;
   readonly keys?: number;
+  /** The present memory limit. */
+  readonly memoryBytes?: number | undefined;
   readonly disk: { readonly freeBytes: number; readonly totalBytes: number } | undefined;
   /** Of all kept versions. */
   readonly dataBytes: number;

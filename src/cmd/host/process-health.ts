@@ -65,6 +65,7 @@ export function processHealth(sources: HealthSources): () => ProcessHealth {
 /** The heap after the last full collection. Its present size says little: most of that may be garbage. */
 class LiveHeap {
   bytesMax = allowedHeapBytes();
+  #limitBytes = memoryLimitBytes();
   #bytes = 0;
   /** After the collection before the last one. */
   #bytesBefore = 0;
@@ -83,6 +84,8 @@ class LiveHeap {
 
   /** @param now monotonic milliseconds */
   bytes(now: number): number {
+    if (this.#limitBytes !== memoryLimitBytes())
+      [this.#limitBytes, this.bytesMax] = [memoryLimitBytes(), allowedHeapBytes()];
     const fullBytes = heapFullShare * this.bytesMax;
     // One large request may fill the heap for a moment. So it counts as full only after two collections in a row.
     const isUnconfirmed = this.#bytes >= fullBytes && this.#bytesBefore < fullBytes;
