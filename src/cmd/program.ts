@@ -101,6 +101,7 @@ const server = command('server', {
     'server --id s1 --data-dir data --listen 127.0.0.1:7400 --peer-listen 127.0.0.1:7100 --cluster s1=127.0.0.1:7100',
   ],
   flags: serverFlags,
+  logsWarnings: true,
   adapt: acceptEtcdFlags,
   async run(_, flags) {
     const { runServer } = await import('./roles.js');
@@ -114,6 +115,7 @@ const coordinator = command('coordinator', {
     'coordinator --id c1 --data-dir c1 --listen 127.0.0.1:7100 --initial-cluster c1=127.0.0.1:7100',
   ],
   flags: coordinatorFlags,
+  logsWarnings: true,
   async run(_, flags) {
     const { runCoordinator } = await import('./roles.js');
     await runCoordinator(flags);
@@ -127,6 +129,7 @@ const node = command('node', {
     'node --id n1 --data-dir n1 --listen 127.0.0.1:7200 --coordinators 127.0.0.1:7100 --join',
   ],
   flags: nodeFlags,
+  logsWarnings: true,
   async run(_, flags) {
     const { runNode } = await import('./roles.js');
     await runNode(flags);
@@ -138,6 +141,7 @@ const proxy = command('proxy', {
   help: 'Run a proxy as a separate process.',
   examples: ['proxy --id p1 --listen 127.0.0.1:7400 --coordinators 127.0.0.1:7100'],
   flags: proxyFlags,
+  logsWarnings: true,
   async run(_, flags) {
     if ((flags.workers ?? 1) > 1) {
       const { runWorkers } = await import('./workers/workers.js');

@@ -1,6 +1,10 @@
+import { homedir } from 'node:os';
+import { join } from 'node:path';
 import type { Command, OptionValues } from 'commander';
 import fc from 'fast-check';
 import t from 'tap';
+import { commandAt } from '../../src/cmd/flags/command.js';
+import { applyConfigFile } from '../../src/cmd/flags/config-file.js';
 import {
   hostPort,
   hostPorts,
@@ -12,6 +16,7 @@ import {
 import { tlsFilesOf } from '../../src/cmd/flags/tls-flags.js';
 import { program } from '../../src/cmd/program.js';
 import { clientTls } from '../../src/cmd/verbs/client-command.js';
+import { testDir } from '../support/test-dir.js';
 
 /* fast-check prints the seed of a failure. */
 
@@ -183,4 +188,60 @@ t.test('a variable that a release has read gets one warning with the flag to use
   for (const line of ['get a --prefix', 'get a --prefix=no', 'lease grant 60 --id 8', 'export']) {
     t.same(parsed(line, variables)['stderr'], [], line);
   }
+});
+
+t.test('a duration without a unit gets a warning if it could mean seconds', async (t) => {
+  t.match(parsed(`${server} --history-age 3600`), {
+    historyAge: 3_600,
+    flagWarnings: [/^--history-age 3600 has no unit, so it means milliseconds \(3.6 s\): add/],
+  });
+  t.same(parsed(`${server} --history-age 3600`)['stderr'], [], 'a server logs it');
+  const variables = { KEYCHAINDB_COMPARE_INTERVAL: '600' };
+  t.match(parsed(server, variables)['flagWarnings'], [/^--compare-interval 600 /]);
+  t.match(parsed('lock a --wait 30')['stderr'], [/^warning: --wait 30 has no unit/]);
+  t.same(parsed(`${server} --history-age 3600 --history-age 1h`)['flagWarnings'], []);
+  for (const line of [
+    'lock a --wait 0 --timeout 5000',
+    `${server} --slow 500 --auth-token-ttl 300 --heartbeat-ms 5`,
+  ])
+    t.equal(parsed(line)['flagWarnings'], undefined, line);
+});
+
+t.test('a path may begin with ~/, unless a release has made a folder of that name', async (t) => {
+  const cwd = process.cwd();
+  process.chdir(testDir(t, { '~': { old: {} } }));
+  try {
+    t.match(parsed(`${server} --data-dir=~/new`, { KEYCHAINDB_CERT_FILE: '~/s.crt' }), {
+      dataDir: join(homedir(), 'new'),
+      certFile: join(homedir(), 's.crt'),
+    });
+    const old = parsed(`${server} --data-dir=~/old`);
+    t.equal(old['dataDir'], '~/old');
+    t.match(old['flagWarnings'], [/^--data-dir ~\/old is not expanded, because .* exists/]);
+    for (const path of ['s3://b/~', './~/new', '~backups', '$1'])
+      t.equal(parsed(`${server} --archive ${path}`)['archive'], path);
+    for (const path of ['~ann/data', '$HOME/data', `$\{HOME}/data`])
+      t.throws(() => parsed(`${server} --data-dir=${path}`), /only ~\/ is expanded/, path);
+  } finally {
+    process.chdir(cwd);
+  }
+});
+
+t.test('a configuration file has the same paths and warnings, and may be at home', async (t) => {
+  const home = testDir(t, { 's.yaml': 'archive: ~/backups\nhistory-age: 3600\n' });
+  const { env } = process;
+  const before = env['HOME'];
+  t.teardown(() => {
+    if (before === undefined) delete env['HOME'];
+    else env['HOME'] = before;
+  });
+  env['HOME'] = home;
+  const [root, words] = [program(), ['server', '--config=~/s.yaml']];
+  await applyConfigFile(root, words);
+  t.match(commandAt(root, words).found.opts(), {
+    archive: join(home, 'backups'),
+    flagWarnings: [/^--history-age 3600 /],
+  });
+  env['HOME'] = '';
+  await t.rejects(applyConfigFile(program(), words), /no home directory: write the whole path/);
 });

@@ -1,5 +1,6 @@
 import { Argument, type Command, Option } from 'commander';
 import { exitCodes } from '../../base/exit-codes.js';
+import { checkDoubtfulInput, type WarnedFlags } from './doubtful-input.js';
 import type { HttpsFlags } from './flag-input.js';
 import { extendFlags } from './flag-input.js';
 
@@ -95,6 +96,8 @@ export interface Declaration<Arguments = ArgumentTable, Flags = FlagTable> {
   readonly notes?: string;
   /** Command lines, without the name of the program. */
   readonly examples?: readonly string[];
+  /** The command writes `flagWarnings` to its log. Other commands print them. */
+  readonly logsWarnings?: true;
   /** Changes the way in which Commander reads the command. */
   readonly adapt?: (command: Command) => void;
 }
@@ -150,8 +153,10 @@ export function addCommand(parent: Command, spec: CommandSpec): Command {
   const config = { '--config <file>': { help: 'Read further flags from this JSON or YAML file.' } };
   for (const option of optionsOf(flags ? { ...flags, ...config } : {})) added.addOption(option);
   extendFlags(added);
+  checkDoubtfulInput(added);
   spec.adapt?.(added);
   added.hook('preAction', () => warnOfWithdrawnVariables(added, flags ?? {}));
+  if (!spec.logsWarnings) added.hook('preAction', () => printFlagWarnings(added));
   for (const subcommand of subcommands) addCommand(added, subcommand);
   if (run === undefined) return added;
   return added.action(async (...values: readonly unknown[]) => {
@@ -176,6 +181,11 @@ export function optionsOf(flags: FlagTable): readonly Option[] {
 
 function variableOf(option: Option): string {
   return `KEYCHAINDB_${option.name().toUpperCase().replaceAll('-', '_')}`;
+}
+
+function printFlagWarnings(command: Command): void {
+  for (const warning of command.opts<WarnedFlags>().flagWarnings ?? [])
+    command.configureOutput().writeErr?.(`warning: ${warning}\n`);
 }
 
 function warnOfWithdrawnVariables(command: Command, flags: FlagTable): void {

@@ -4,6 +4,7 @@ import { decodeText, readTextFile } from '../../base/text-file.js';
 import { isStdin, readStdin } from '../terminal/input.js';
 import { commandAt } from './command.js';
 import type { Setting } from './config-settings.js';
+import { localPath } from './doubtful-input.js';
 import { switchValue } from './parsers.js';
 
 /*
@@ -23,7 +24,7 @@ export async function applyConfigFile(root: Command, argv: readonly string[]): P
   const name = `the config file ${file}`;
   const text = isStdin(file)
     ? decodeText(await readStdin('the config file'), name)
-    : readTextFile(file, name);
+    : readTextFile(configPath(file), name);
   const { parseConfig, settingsOf } = await import('./config-settings.js');
   const options = command.options.filter(({ long }) => long !== '--config');
   try {
@@ -35,6 +36,15 @@ export async function applyConfigFile(root: Command, argv: readonly string[]): P
       if (option === undefined || value === undefined) continue;
       command.setOptionValueWithSource(option.attributeName(), parsed(option, value), 'config');
     }
+  } catch (error) {
+    const message = `the config file ${file}: ${(error as Error).message}`;
+    throw new KeychainError('BAD_REQUEST', message, { field: 'config' }, error);
+  }
+}
+
+function configPath(file: string): string {
+  try {
+    return localPath(file);
   } catch (error) {
     const message = `the config file ${file}: ${(error as Error).message}`;
     throw new KeychainError('BAD_REQUEST', message, { field: 'config' }, error);

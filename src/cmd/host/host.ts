@@ -23,6 +23,7 @@ import { Metrics, type MetricTable } from '../../telemetry/metrics.js';
 import { Traces } from '../../telemetry/traces.js';
 import { Traffic } from '../../telemetry/traffic.js';
 import { WallTime } from '../../telemetry/wall-time.js';
+import type { WarnedFlags } from '../flags/doubtful-input.js';
 import type { TelemetryFlags } from '../flags/role-flags.js';
 import { clientAuthOf, type TlsFlags } from '../flags/tls-flags.js';
 import { fatal } from '../terminal/process.js';
@@ -38,6 +39,7 @@ export interface HostOptions {
   readonly role: 'coordinator' | 'node' | 'proxy' | 'server';
   readonly flags: TelemetryFlags &
     ExtraListenFlags &
+    WarnedFlags &
     TlsFlags & { readonly id: string; readonly detectionMs?: number };
   /** The number of this process, if several processes share the id. */
   readonly worker?: number | undefined;
@@ -78,6 +80,8 @@ export function realHost(options: HostOptions): ProcessHost & { readonly network
     { name: 'unfetched_bytes', length: memory.responses.bytes, limit: memory.responses.limit },
   ]);
   const warn = (text: string): void => log.warn(text);
+  const isFirstProcess = options.server === undefined && (options.worker ?? 1) === 1;
+  if (isFirstProcess) for (const warning of flags.flagWarnings ?? []) warn(warning);
   const connections = new ConnectionLimit(descriptorsMax(), clock, warn);
   const certificates = [tls.clients, tls.processes].flatMap((each) => each?.certificates ?? []);
   const health = processHealth({ clock, connections, certificates });
