@@ -1,6 +1,7 @@
 import type { Handshake } from '../../rpc/handshake.js';
 import type { Channel } from '../../rpc/streams/channel.js';
 import type { SecureConnector } from '../tls/secure-connector.js';
+import { peerTarget } from './grpc-resolver.js';
 
 /**
  * The connections of the streams of one process. Every stream has its own:
@@ -29,6 +30,12 @@ export class Connections {
   /** host:port at which this process reaches an address. */
   dialedFor(address: string): string {
     return this.#dialed.get(address) ?? address;
+  }
+
+  /** The same for grpc-js. A client leaves names to the resolver of grpc-js. */
+  targetFor(address: string): string {
+    const dialed = this.dialedFor(address);
+    return this.handshake === undefined ? dialed : peerTarget(dialed);
   }
 
   get isClosed(): boolean {

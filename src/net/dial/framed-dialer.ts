@@ -21,7 +21,7 @@ import { connected } from '../socket/sockets.js';
 import { peerOf } from '../tls/peer.js';
 import type { Connections } from './connections.js';
 import { dialGrpc } from './legacy.js';
-import { sharedLookup } from './shared-lookup.js';
+import { peerLookup } from './shared-lookup.js';
 
 /** A process dials only its few peers, so it can take the length of their blocks and chunks on trust. */
 const trustedFrameBytes = 2 << 20;
@@ -90,7 +90,7 @@ class Dialing<Out, In> implements FrameHandler, MessageStream<Out> {
     if (channel.isClosed) return;
     const { connector, handshake } = connections;
     const dialed = connections.dialedFor(address);
-    this.#connecting = connect({ ...addressOf(dialed), lookup: sharedLookup });
+    this.#connecting = connect({ ...addressOf(dialed), lookup: peerLookup });
     const plain = await connected(this.#connecting);
     this.#connecting = undefined;
     const socket = connector === undefined ? plain : await connector.secure(plain, dialed);

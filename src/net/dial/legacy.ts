@@ -28,8 +28,8 @@ export function dialGrpc<Out, In>(connections: Connections, method: MethodDefini
       channel = new StreamChannel<Out, In>(),
     ): Channel<Out> {
       const { handshake, connector } = connections;
-      const dialed = connections.dialedFor(address);
-      const client = new Client(dialed, credentialsOf(connector), streamOptions);
+      const target = connections.targetFor(address);
+      const client = new Client(target, credentialsOf(connector), streamOptions);
       const { call } = openGrpc(client, method, handler, channel, metadataOf(handshake?.headers));
       const forget = connections.hold(channel);
       // Metadata comes before the first message.

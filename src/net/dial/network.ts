@@ -19,7 +19,7 @@ import {
   newConnection,
 } from './grpc-call.js';
 import { tcpProber } from './probe.js';
-import { addressesOfName } from './shared-lookup.js';
+import { peerAddresses } from './shared-lookup.js';
 
 /** The connection for the unary calls to one address. */
 interface Kept {
@@ -87,14 +87,17 @@ export class SocketNetwork implements Network {
   async #connected(address: string, deadline: Date): Promise<Kept> {
     const { connector, handshake } = this.streams;
     const dialed = this.streams.dialedFor(address);
-    // Each new client of grpc-js looks the name up by itself, so a process makes none while the name hangs.
+    // grpc-js would not tell that the name is the cause.
     const isNew = handshake !== undefined && !this.#kept.has(address);
     if (isNew && isIP(addressOf(dialed).host) === 0 && !(await resolves(dialed, deadline)))
       throw new TransportError(address, 'its name does not resolve', false);
     if (this.streams.isClosed)
       throw new TransportError(address, 'this process is shutting down', false);
     const kept = this.#kept.get(address) ?? {
-      client: new Client(dialed, credentialsOf(connector), { ...clientOptions, ...newConnection }),
+      client: new Client(this.streams.targetFor(address), credentialsOf(connector), {
+        ...clientOptions,
+        ...newConnection,
+      }),
       connectingSince: undefined,
     };
     this.#kept.set(address, kept);
@@ -133,7 +136,7 @@ export class SocketNetwork implements Network {
 function resolves(address: string, deadline: Date): Promise<boolean> {
   return new Promise((resolve) => {
     const timer = setTimeout(() => resolve(false), deadline.getTime() - Date.now());
-    void addressesOfName(addressOf(address).host)
+    void peerAddresses(addressOf(address).host)
       .then(
         () => resolve(true),
         () => resolve(false),

@@ -2,7 +2,7 @@ import { connect, type Socket } from 'node:net';
 import { addressOf } from '../../base/address.js';
 import type { Prober } from '../../rpc/streams/probe.js';
 import { connected } from '../socket/sockets.js';
-import { sharedLookup } from './shared-lookup.js';
+import { presentLookup } from './shared-lookup.js';
 
 /** Opens a TCP connection, and closes it at once. */
 export const tcpProber: Prober = {
@@ -13,7 +13,7 @@ export const tcpProber: Prober = {
     const timer = setTimeout(() => setImmediate(giveUp), timeoutMs);
     try {
       // Node throws for an impossible port.
-      socket = connect({ ...addressOf(address), lookup: sharedLookup });
+      socket = connect({ ...addressOf(address), lookup: presentLookup });
       await connected(socket);
       return 'accepted';
     } catch (error) {
