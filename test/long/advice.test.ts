@@ -311,7 +311,7 @@ t.test('only a slow server survives', { ...needs('strace'), timeout }, async (t)
   operator.type('put greeting hello');
   const cure = slowDisk(t, operator, 'server-1', '300ms');
   await operator.step('node-slow', /admit it at once/);
-  await lab.until('it is fed', ({ members }) => members[2]?.state === MemberState.SYNCING);
+  await lab.until('it follows', ({ others }) => others[0]?.state === MemberState.WAITING);
   await cure();
   const lost = ['server-2', 'server-3'];
   await Promise.all(lost.map((id) => lab.kill(id)));
@@ -331,7 +331,7 @@ t.test('only a slow node survives', { ...needs('strace'), timeout }, async (t) =
   const { lab } = operator;
   const cure = slowDisk(t, operator, 'node-3', '300ms');
   await operator.step('node-slow', /admit it at once/);
-  await lab.until('it is fed', ({ members }) => members[2]?.state === MemberState.SYNCING);
+  await lab.until('it follows', ({ others }) => others[0]?.state === MemberState.WAITING);
   await cure();
   const lost = ['node-1', 'node-2'];
   await Promise.all(lost.map((id) => lab.kill(id)));

@@ -37,6 +37,6 @@ t.test('records of the new release are written once every process reads them', a
       { encoding: 'utf8', timeout: 20_000 },
     );
     t.equal(status, 2, `${id} does not start with the former program`);
-    t.match(stderr, /was written in format 5; this is a program of format 1/);
+    t.match(stderr, /was written in format 6; this is a program of format 1/);
   }
 });
