@@ -183,7 +183,9 @@ export class SimArchive {
     const random = this.#random;
     const perform: Perform = (method, name, effect) =>
       new Promise((resolve, reject) => {
-        if (method === 'put' && (parseSegment(name)?.last.index ?? 0) > ghost.committed.length)
+        // The process may have founded a successor of its cluster since its start.
+        const committed = Math.max(ghost.committed.length, world.ghost.committed.length);
+        if (method === 'put' && (parseSegment(name)?.last.index ?? 0) > committed)
           world.failure ??= new CheckFailure('archive', `${name} has uncommitted entries`);
         const fault = this.faultOf(method, name, schedule.now);
         if (fault !== undefined) coverage.count(`fault: the archive ${fault}`);
