@@ -335,9 +335,6 @@ t.test('only a slow node survives', { ...needs('strace'), timeout }, async (t) =
   await cure();
   const lost = ['node-1', 'node-2'];
   await Promise.all(lost.map((id) => lab.kill(id)));
-  await operator.step('last-serving', /restart node-3/);
-  await lab.kill('node-3');
-  lab.start('node-3');
   operator.shell((await operator.step('last-serving', /with the copy of node-3/)).command);
   for (const id of lost) await operator.startEmpty(id);
   operator.sees('node-1 node-2 node-3', 'the chain goes on with its copy');
