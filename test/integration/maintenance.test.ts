@@ -23,3 +23,19 @@ t.test('the disk has its space back when Defragment answers', async (t) => {
   const after = Number((await call<{ dbSize: string }>('maintenance/status')).dbSize);
   t.ok(before > 10_000_000 && after < 2_000_000, `${before} bytes, then ${after}`);
 });
+
+t.test(
+  'a write after the compaction does not keep the values that were deleted last',
+  async (t) => {
+    const client = lab.client({ timeoutMs: 30_000 });
+    for (let count = 0; count < 20; count += 1)
+      await client.put(`old/${count}`, randomBytes(500_000));
+    const range = { key: btoa('old/'), range_end: btoa('old0') };
+    const { header } = await call<{ header: { revision: string } }>('kv/deleterange', range);
+    await call('kv/compaction', { revision: header.revision });
+    await client.put('other', 'later');
+    await call('maintenance/defragment');
+    const bytes = Number((await call<{ dbSize: string }>('maintenance/status')).dbSize);
+    t.ok(bytes < 2_000_000, `${bytes} bytes`);
+  },
+);

@@ -347,7 +347,7 @@ export class Compaction {
         if (next.at.index === this.#countedFrom && next.hash === this.#unverifiedHash)
           this.#unverifiedHash = undefined;
         if (isMet()) return true;
-        if (!this.#isBeforeHistory(block, next.revision, committed, isAll)) break;
+        if (!(await this.#isBeforeHistory(block, next.revision, committed, isAll))) break;
         if (!isAll && this.#isInTail(block.end, bytes + block.bytes.length)) break;
         next.fold(block);
         bytes = block.end.index === this.#countedFrom ? 0 : bytes + block.bytes.length;
@@ -377,20 +377,34 @@ export class Compaction {
   }
 
   /** A watch may begin with the first revision of history, so the log keeps the writes of that revision (R24). */
-  #isBeforeHistory(
+  async #isBeforeHistory(
     block: LogBlock,
     revisionBefore: number,
     committed: CommittedPart,
     isAll: boolean,
-  ): boolean {
+  ): Promise<boolean> {
     const { watermark, historyFrom, committedRevision } = committed;
     const revision = revisionOf(block.entries.at(-1) ?? block.end);
     if (block.end.index > watermark.index || revision > historyFrom) return false;
     const isWritten = revision > revisionBefore && revision - revisionBefore < leap;
     if (revision < historyFrom || !isWritten) return true;
-    if (historyFrom < committedRevision) return false;
-    // Entries that change no key may fill the log after the newest revision. And deleted values must not wait for another write.
-    return fillOf(this.#parts.state) > 1 || block.entries.some((entry) => frees(entry, isAll));
+    // Entries that change no key may fill the log after the newest revision. And deleted values must not wait for another compaction.
+    const isFreeing = block.entries.some((entry) => frees(entry, isAll));
+    if (historyFrom < committedRevision) return isFreeing && this.#wasNewest(block, revision);
+    return isFreeing || fillOf(this.#parts.state) > 1;
+  }
+
+  /** Was the block's revision still the newest when it was compacted? Each member gives the same answer, however late it asks. */
+  async #wasNewest({ previous }: LogBlock, revision: number): Promise<boolean> {
+    for await (const { entries } of this.#parts.log.read(previous)) {
+      for (const entry of entries) {
+        if (revisionOf(entry) > revision) return false;
+        const { record } = decodeEntry(entry);
+        if (record?.$case === 'compacted' && record.value.revision === revision) return true;
+      }
+      if (!(await this.#goesOn())) break;
+    }
+    return false;
   }
 
   /** The end of the log stays for a follower that was away, as far as it costs less than a snapshot would. */
