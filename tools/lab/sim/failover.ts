@@ -227,11 +227,14 @@ export async function starveSome(
   const from = schedule.now;
   const names = (): readonly string[] =>
     (ghost.decided?.members ?? []).map(({ id, incarnation }) => `${id} ${incarnation}`);
+  // A node that has fallen behind its source's log ends its incarnation itself, to take a snapshot.
+  const isLiving = (name: string): boolean =>
+    places.some(({ id, node }) => `${id} ${node?.state.self.incarnation}` === name);
   let evicted = 0;
   let before = names();
   await scenario.until(from + 20_000, () => {
     const now = names();
-    evicted += before.filter((name) => !now.includes(name)).length;
+    evicted += before.filter((name) => !now.includes(name) && isLiving(name)).length;
     before = now;
   });
   return { evicted, written: scenario.writtenSince(from) };
