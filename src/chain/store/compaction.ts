@@ -142,7 +142,9 @@ export class Compaction {
     const { bytes, live } = versions.index;
     const keptFrom = this.#keptFrom(activeListMs);
     const mayGain = keptFrom > this.#reclaimedFrom && bytes > live.bytes;
-    if (mayGain && isTight(state) && canRewrite(state, live.bytes)) {
+    // A full heap refuses the writes that would make a base due.
+    const isShort = isTight(state) || state.space.reading.isHeapFull === true;
+    if (mayGain && isShort && canRewrite(state, live.bytes)) {
       this.#reclaimedFrom = keptFrom;
       this.reclaim().catch(failed);
       return;
