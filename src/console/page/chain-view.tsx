@@ -6,7 +6,7 @@ import { phaseOf } from '../model/time-line.js';
 import { ArchiveDrawing } from './archive-drawing.js';
 import { ChainDrawing } from './chain-drawing.js';
 import { lags, newestRevision, past, rates, report, samples, spanMs, trouble } from './live.js';
-import { countText, durationText, numberText } from './numbers.js';
+import { clockText, countText, durationText, numberText } from './numbers.js';
 import { Alert, Message } from './parts.js';
 import { Problems } from './problems.js';
 import { TimeLine } from './time-line-view.js';
@@ -87,7 +87,7 @@ function Evictions({
         {evictions.toReversed().map(({ id, at, epoch, cause, evidence }) => (
           <li key={`${epoch} ${id}`} class="passing">
             <p>
-              <time dateTime={at}>{new Date(at).toLocaleTimeString()}</time> <b>{id}</b> ({cause}){' '}
+              <time dateTime={at}>{clockText(Date.parse(at))}</time> <b>{id}</b> ({cause}){' '}
               {evidence}
             </p>
           </li>
