@@ -48,8 +48,10 @@ function filesOf({ dataDir }: LabProcess, role: string, part: string): readonly 
   return readdirSync(store).flatMap((name) => (name.includes(part) ? join(store, name) : []));
 }
 
+/** Cuts half. The last edit alone may be that of a compaction whose inputs still exist, and a store opens whole without it. */
 function cutManifest(server: LabProcess, role: string): void {
-  for (const file of filesOf(server, role, 'MANIFEST')) truncateSync(file, statSync(file).size - 3);
+  for (const file of filesOf(server, role, 'MANIFEST'))
+    truncateSync(file, statSync(file).size >> 1);
 }
 
 /** A kill during a compaction of RocksDB leaves the data in two tables, and either may be the one that counts. */
