@@ -32,6 +32,7 @@ import type {
   WatchRequest,
   WatchResponse,
 } from '../gen/keychaindb/v1/kv.js';
+import type { Author } from '../gen/keychaindb/v1/log.js';
 import type { DurableBatch, EventLog } from '../log/event-log.js';
 import { Loop } from '../log/loop/loop.js';
 import type { Subscribers } from '../log/loop/subscribers.js';
@@ -60,6 +61,7 @@ import { hasUselessPart, indexBound, spaceReport } from './protocol/space.js';
 import { type Remembered, startState } from './protocol/start.js';
 import type { NodeIdentity, NodeState } from './protocol/state.js';
 import { mayPeerShow } from './protocol/views.js';
+import { type SenderOf, sendersAt } from './requests/authors.js';
 import { type Pending, PendingRequests } from './requests/pending.js';
 import { Reads } from './requests/reads.js';
 import { Writes } from './requests/writes.js';
@@ -131,6 +133,8 @@ export interface NodeOptions {
   readonly sessionSilenceMs?: number;
   /** Milliseconds for which a token may lie unused; by default an hour. */
   readonly tokenTtlMs?: number;
+  /** As the head, record the author of each write (A1); by default true. */
+  readonly authors?: boolean | undefined;
   /** Limit of the value cache, in bytes; 0: no value is kept in memory. */
   readonly objectCacheBytes?: number;
   /** Keys in a leaf of the index; the simulator takes few. */
@@ -177,7 +181,6 @@ export class NodeHandle {
   readonly acceptPeer: Acceptor<PeerMessage, PeerMessage>;
   readonly acceptFollow: Acceptor<FollowDown, FollowUp>;
   readonly acceptProbe: Acceptor<ProbeResponse, ProbeRequest>;
-  readonly acceptOperations: Acceptor<SessionResponse, SessionRequest>;
   readonly acceptWatch: Acceptor<WatchResponse, WatchRequest>;
   readonly #options: NodeOptions;
   readonly #meter: NodeMeter;
@@ -246,7 +249,7 @@ export class NodeHandle {
     this.tracing = new NodeTracing(state, store, clock, telemetry, this.#hops);
     this.#pending = new PendingRequests(parts, (of, result) => this.tracing.answered(of, result));
     this.#reads = new Reads(parts, this.#pending);
-    this.#writes = new Writes(parts, this.#pending, options.random);
+    this.#writes = new Writes(parts, this.#pending, options);
     const { usage } = options;
     this.watches = new Watches({ ...parts, history: versions, traces: this.tracing, usage });
     this.#peers = new Peers(watch.dialer(options.peers, pings.peer));
@@ -268,7 +271,6 @@ export class NodeHandle {
     const follow = watch.acceptor((channel) => this.links.accept(channel), pings.follow);
     this.acceptFollow = this.#own(follow);
     this.acceptProbe = this.#own(this.#probes.accept);
-    this.acceptOperations = this.#own((channel) => this.#acceptOperations(channel));
     this.acceptWatch = this.#own(this.watches.accept);
     this.#synced = store.log.durable$.subscribe((batch) => this.#onSynced(batch));
     this.#heartbeats = new Heartbeats(
@@ -550,16 +552,22 @@ export class NodeHandle {
   }
 
   /** Runs one operation; `timeoutMs` counts from now. Never rejects. */
-  execute(operation: Operation): Promise<OperationResult> {
-    return new Promise((resolve) => this.#execute([operation], resolve, {}));
+  execute(operation: Operation, sender?: Author): Promise<OperationResult> {
+    return new Promise((resolve) => this.#execute([operation], resolve, {}, () => sender));
   }
 
-  #acceptOperations(channel: Channel<SessionResponse>): ChannelHandler<SessionRequest> {
-    return new OperationStream(channel, nodePolicy, {
+  /** @param peer the address of the other end */
+  acceptOperations(
+    channel: Channel<SessionResponse>,
+    peer = 'unknown',
+  ): ChannelHandler<SessionRequest> {
+    const senderOf = sendersAt(channel, peer);
+    const stream = new OperationStream(channel, nodePolicy, {
       clock: this.#options.clock,
       view: () => this.view,
-      execute: (operations, answer) => this.#execute(operations, answer, channel),
+      execute: (operations, answer) => this.#execute(operations, answer, channel, senderOf),
     });
+    return this.#own<SessionResponse, SessionRequest>(() => stream)(channel);
   }
 
   /** Operations that came together; each gets its own answer. The proxy in this process has validated its operations. */
@@ -567,6 +575,7 @@ export class NodeHandle {
     operations: readonly Operation[],
     answer: (result: OperationResult) => void,
     { isWithinProcess, isOfProxy }: Pick<Channel<never>, 'isWithinProcess' | 'isOfProxy'>,
+    senderOf: SenderOf,
   ): void {
     const now = this.#now();
     const reads: Pending[] = [];
@@ -577,7 +586,7 @@ export class NodeHandle {
       if (!isWithinProcess && !isOfProxy) wrong ??= whyNotCertified(operation);
       if (wrong !== undefined) this.#pending.settle(pending.token, wrong);
       else if (pending.operation.isRead) reads.push(pending);
-      else this.#writes.take(pending);
+      else this.#writes.take(pending, senderOf(operation));
     }
     if (reads.length > 0) this.#reads.take(reads);
   }

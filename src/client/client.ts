@@ -60,6 +60,7 @@ export type {
   TxnResponse,
   TxnResult,
 } from '../gen/keychaindb/v1/kv.js';
+export type { Author } from '../gen/keychaindb/v1/log.js';
 export type { GetLoadResponse, GetTraceResponse, Span } from '../gen/keychaindb/v1/telemetry.js';
 export type * from '../model/locks/lock-client.js';
 export type { Comparison, Key, Transaction, TxnStep } from '../model/operations/transaction.js';

@@ -182,6 +182,8 @@ export interface RangeOptions extends GetOptions {
 export interface HistoryOptions extends ReadOptions {
   /** Each version has its `time`. */
   readonly withTime?: boolean;
+  /** Each version has its `time`, and its `author` if the caller has the role root or needs none. */
+  readonly withAuthor?: boolean;
   /** Versions in one answer, at most 1,000; 100 by default. */
   readonly limit?: number;
   /** Only versions from before this revision. */
@@ -195,6 +197,8 @@ export interface WatchOptions extends KeysInOrder {
   readonly revision?: number;
   /** Each change shows the key-value that it replaced, too. */
   readonly previous?: boolean;
+  /** Each change has its `time`, and its `author` if the caller has the role root or needs none. */
+  readonly withAuthor?: boolean;
   /** False: leave puts out. */
   readonly puts?: boolean;
   /** False: leave deletions out. */

@@ -64,12 +64,13 @@ const ofRange = [
   'withTime',
 ];
 const ofLifetime = ['lease', 'ttlSeconds'];
-const ofHistory = [...ofRead, 'limit', 'before', 'withTime'];
+const ofHistory = [...ofRead, 'limit', 'before', 'withTime', 'withAuthor'];
 const ofWatch = [
   'key',
   ...rangeFields,
   'revision',
   'previous',
+  'withAuthor',
   'puts',
   'deletions',
   'gather',
@@ -192,6 +193,7 @@ function isMisspelt(name: string, known: readonly string[], options: Fields): bo
 
 export const switches = new Set([
   'withTime',
+  'withAuthor',
   'local',
   'descending',
   'keysOnly',

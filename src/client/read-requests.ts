@@ -43,6 +43,7 @@ export function historyRequestOf(key: Key, options: HistoryOptions): HistoryRequ
     ...{ key: bytesOf(key, 'key'), node: textOf(node), local },
     ...{ limit: wholeOf(limit, 'limit', uint32Max), before: wholeOf(before, 'before') },
     ...(options.withTime === true && { withTime: true }),
+    ...(options.withAuthor === true && { withAuthor: true }),
   };
 }
 
@@ -51,7 +52,12 @@ export function watchStartOf(options: WatchOptions): WatchStart {
   const { revision = 0, previous = false, puts = true, deletions = true } = options;
   const side = keyOrRangeOf(options);
   const filters = { noPuts: !puts, noDeletions: !deletions };
-  const wishes = { previous, ...filters, ...(options.gather === true && { gather: true }) };
+  const wishes = {
+    previous,
+    ...filters,
+    ...(options.gather === true && { gather: true }),
+    ...(options.withAuthor === true && { withAuthor: true }),
+  };
   return { id: 1, ...side, revision: wholeOf(revision, 'revision'), ...wishes };
 }
 

@@ -245,6 +245,7 @@ function nodeOf(flags: Omit<NodeFlags, 'coordinators'>): NodeConfig {
       share: flags.compareShare,
     },
     objectCacheBytes,
+    authors: flags.authors,
     ...(authTokenTtl !== undefined && { tokenTtlMs: authTokenTtl }),
   };
 }
@@ -253,7 +254,7 @@ function proxyOf(flags: Omit<ProxyFlags, 'coordinators'>): ProxyConfig {
   const { listen, http, cors = [], hostWhitelist = [] } = flags;
   const pages = { origins: cors, hosts: hostWhitelist };
   const progressNotifyMs = flags.watchProgressNotifyInterval;
-  return { listen, http, limits: limitsOf(flags), pages, progressNotifyMs };
+  return { listen, http, limits: limitsOf(flags), pages, progressNotifyMs, authors: flags.authors };
 }
 
 function limitsOf(flags: FlagsOf<typeof limitFlags>): OperationLimits {

@@ -1,7 +1,10 @@
 import type { View } from '../gen/keychaindb/v1/coordinator.js';
 import { KVService, type SessionRequest, type SessionResponse } from '../gen/keychaindb/v1/kv.js';
 import { type RelayRequest, ServerService } from '../gen/keychaindb/v1/server.js';
+import { statedBy } from '../model/operations/author.js';
 import { whyNotCertified } from '../model/operations/login.js';
+import { isRead } from '../model/operations/lookup.js';
+import { hostOf } from '../rpc/call.js';
 import { type Method, stream } from '../rpc/method.js';
 import type { Network } from '../rpc/network.js';
 import type { Acceptor, Channel, Dialer } from '../rpc/streams/channel.js';
@@ -122,14 +125,17 @@ export function throughRelays(
 }
 
 export function relayMethod(network: Network, view: () => View | undefined): Method {
-  const accept = acceptRelay(network.dialer(KVService.session), view);
-  return stream(ServerService.relay, (_call, channel) => accept(channel));
+  const nodes = network.dialer(KVService.session);
+  return stream(ServerService.relay, ({ connection }, channel) =>
+    acceptRelay(nodes, view, hostOf(connection.peer))(channel),
+  );
 }
 
-/** The relay's side. It dials only members of its own view. */
+/** The relay's side. It dials only members of its own view. @param peer the address of the caller */
 export function acceptRelay(
   nodes: SessionDialer,
   view: () => View | undefined,
+  peer: string,
 ): Acceptor<SessionResponse, RelayRequest> {
   return (channel) => {
     let onward: Channel<SessionRequest> | undefined;
@@ -147,12 +153,22 @@ export function acceptRelay(
     return {
       message: ({ member, request }) => {
         // The member sees the certificate of this server, and would believe whatever a proxy may say.
-        const isAllowed = channel.isOfProxy === true || !request?.operations.some(whyNotCertified);
+        const isOfProxy = channel.isOfProxy === true;
+        const isAllowed = isOfProxy || !request?.operations.some(whyNotCertified);
         onward ??= dial(member);
-        if (onward !== undefined && request !== undefined && isAllowed) pass(request, onward);
+        if (onward !== undefined && request !== undefined && isAllowed)
+          pass(isOfProxy ? request : markedWith(peer, request), onward);
         else channel.close('this server does not relay that');
       },
       closed: (reason) => onward?.close(reason),
     };
   };
+}
+
+/** A2: the member can't see who has stated these senders. */
+function markedWith(peer: string, request: SessionRequest): SessionRequest {
+  const operations = request.operations.map((each) =>
+    isRead(each.operation) ? each : { ...each, sender: statedBy(peer, each.sender) },
+  );
+  return { ...request, operations };
 }

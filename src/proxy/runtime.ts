@@ -26,9 +26,9 @@ import type { RelayRequest } from '../gen/keychaindb/v1/server.js';
 import { Loop } from '../log/loop/loop.js';
 import type { OfKind, Subscribers } from '../log/loop/subscribers.js';
 import type { OperationLimits } from '../model/operations/limits.js';
-import { isLocalRead, memberOf, validateOperation } from '../model/operations/lookup.js';
+import { isLocalRead, isRead, memberOf, validateOperation } from '../model/operations/lookup.js';
 import { isShort } from '../model/view.js';
-import { callerWaits } from '../rpc/call.js';
+import { type Connection, callerWaits, senderAt } from '../rpc/call.js';
 import type { Edge } from '../rpc/operations.js';
 import type { Dialer } from '../rpc/streams/channel.js';
 import { Keepalive } from '../rpc/streams/keepalive.js';
@@ -73,10 +73,16 @@ export interface ProxyOptions {
   readonly limits: OperationLimits;
   /** By default it does. */
   readonly certificateNamesUser?: () => boolean;
+  /** Tell the head who has sent each write (A2); by default true. */
+  readonly authors?: boolean | undefined;
   readonly telemetry?: ProxyTelemetry;
   fatal(error: unknown): void;
   /** Tells an operator of a problem. */
   notice?(text: string): void;
+}
+
+interface RoutedCaller extends Caller {
+  readonly client: Connection | undefined;
 }
 
 /** Milliseconds that a failover takes at most, with the default timeouts. */
@@ -133,7 +139,7 @@ class RunningProxy implements ProxyHandle {
   /** Opens operation streams that close when they are dead. */
   readonly #dialer: ProxyOptions['nodes'];
   /** By token; bounded by the core's `operationsMax`. */
-  readonly #callers = new RenewingMap<number, Caller>();
+  readonly #callers = new RenewingMap<number, RoutedCaller>();
   readonly #recent = new RecentAnswers();
   readonly logins: Logins;
   readonly queue: FairQueue;
@@ -155,7 +161,7 @@ class RunningProxy implements ProxyHandle {
       audit: options.telemetry?.audit,
       meter: options.telemetry?.clients,
       namesUsers: options.certificateNamesUser,
-      route: (operation, edge, resend) => this.#route(operation, edge, resend),
+      route: (operation, edge, resend, client) => this.#route(operation, edge, resend, client),
     });
     this.queue = new FairQueue({ clock, usage: options.usage, isStalled: () => this.isStalled });
     this.#keepalive = new Keepalive({ clock, everyMs, silenceMs });
@@ -235,7 +241,12 @@ class RunningProxy implements ProxyHandle {
     return typeof edge === 'string' ? run(given) : this.queue.execute(edge.connection, given, run);
   }
 
-  #route(asked: Operation, edge: Edge, resend?: Resend): Promise<OperationResult> {
+  #route(
+    asked: Operation,
+    edge: Edge,
+    resend?: Resend,
+    client = typeof edge === 'string' ? undefined : edge.connection,
+  ): Promise<OperationResult> {
     if (this.#closing !== undefined) {
       const error = new KeychainError('SHUTTING_DOWN', 'this proxy is shutting down');
       return Promise.resolve(errorResult(asked.id, error));
@@ -244,10 +255,11 @@ class RunningProxy implements ProxyHandle {
     const invalid = validateOperation(asked, this.#options.limits);
     return new Promise((answer) => {
       const now = this.#clock.monotonic();
-      const caller: Caller = {
+      const caller: RoutedCaller = {
         answer,
         operation,
         edge,
+        client,
         beganAt: now,
         parent: asked.trace,
         request: undefined,
@@ -264,7 +276,9 @@ class RunningProxy implements ProxyHandle {
       this.#nextToken += 1;
       this.#callers.set(token, caller);
       const timeoutMs = callerWaits(asked);
-      this.#loop.give({ type: 'OperationReceived', token, operation, timeoutMs, now });
+      const isNamed = this.#options.authors !== false && !isRead(asked.operation);
+      const sender = isNamed && client !== undefined ? senderAt(client) : undefined;
+      this.#loop.give({ type: 'OperationReceived', token, operation, sender, timeoutMs, now });
       this.#tickSoon();
     });
   }
@@ -316,7 +330,8 @@ class RunningProxy implements ProxyHandle {
     const replacement = caller.resend?.(result);
     if (replacement !== undefined) {
       void replacement.then((again) => {
-        if ('operation' in again) void this.#route(again, caller.edge).then(caller.answer);
+        if ('operation' in again)
+          void this.#route(again, caller.edge, undefined, caller.client).then(caller.answer);
         else this.#finish(caller, again);
       });
     } else this.#finish(caller, result);

@@ -2,6 +2,8 @@ import { noBytes } from '../base/bytes.js';
 import type { Cancel } from '../base/clock.js';
 import type { KeychainError } from '../base/errors.js';
 import { deadlineMsDefault, deadlineMsMax } from '../base/limits.js';
+import type { Author } from '../gen/keychaindb/v1/log.js';
+import { recordedAuthor } from '../model/operations/author.js';
 import type { Asked } from '../model/operations/operation.js';
 import type { Peer } from './identity.js';
 import type { ResponseBudget } from './response-budget.js';
@@ -15,6 +17,22 @@ export interface Connection {
 /** The address of a caller without its port, which differs for each connection. An IPv4 address has its usual form. */
 export function hostOf({ address }: Peer): string {
   return address.replace(/:\d+$/, '').replace(/^::ffff:(?=\d+\.)/, '');
+}
+
+const senders = new WeakMap<Connection, Author>();
+
+/** A2: the client at the other end of a connection. No header counts. */
+export function senderAt(connection: Connection): Author {
+  let sender = senders.get(connection);
+  if (sender === undefined) {
+    const { peer } = connection;
+    sender = recordedAuthor(
+      { address: hostOf(peer) || undefined, certificate: peer.identity?.commonName },
+      undefined,
+    );
+    senders.set(connection, sender);
+  }
+  return sender;
 }
 
 /** The operations of a call that counts as one request (proxy/client-meter.ts). */

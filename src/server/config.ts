@@ -62,6 +62,7 @@ export interface NodeConfig
     | 'compare'
     | 'objectCacheBytes'
     | 'tokenTtlMs'
+    | 'authors'
     | 'sessionSilenceMs'
     | 'indexLeafKeys'
   > {
@@ -78,6 +79,8 @@ export interface ProxyConfig {
   readonly pages: PageRules;
   /** Milliseconds between two notices of progress to a quiet watch of etcd. */
   readonly progressNotifyMs?: number | undefined;
+  /** Tell the head who has sent each write; by default true. */
+  readonly authors?: boolean | undefined;
   /** The URLs that etcd's member list names for this server. */
   readonly clientUrls?: readonly string[] | undefined;
   /** From the view that the server's node has stored: without a majority, no coordinator shows one. */

@@ -74,7 +74,7 @@ async function requestsOfB(
   };
   const pending = new PendingRequests(parts, () => undefined);
   const reads: Reads = new Reads(parts, pending);
-  const writes = new Writes(parts, pending, systemRandom);
+  const writes = new Writes(parts, pending, { random: systemRandom });
   /** Takes operations that came together. Returns the reasons of their answers. */
   const askAt = (now: number, ...operations: readonly Operation[]): string[] => {
     const answers: string[] = [];

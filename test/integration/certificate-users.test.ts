@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { credentials, Metadata } from '@grpc/grpc-js';
 import t from 'tap';
+import { authorText } from '../../src/base/author-text.js';
 import { noBytes } from '../../src/base/bytes.js';
 import { type KeychainClient, KeychainError } from '../../src/client/client.js';
 import { makeCerts } from '../../src/cmd/verbs/certs.js';
@@ -59,6 +60,16 @@ t.test('a client acts as the user that its certificate names', async (t) => {
   t.match(await root.auth.status(), { enabled: true, caller: 'root', users: { length: 2 } });
   t.match(await ann.auth.status(), { caller: 'ann', users: { length: 1 } });
   t.match(await nobody.auth.status(), { caller: '', users: { length: 0 } });
+});
+
+t.test('a write names its certificate, and the head believes the proxy', async (t) => {
+  const historyOf = async (key: string) => (await root.history(key, { withAuthor: true })).versions;
+  const versions = [...(await historyOf('app/2')), ...(await historyOf('app/1'))];
+  t.same(
+    versions.map(({ author }) => authorText(author)),
+    ['ann at 127.0.0.1', 'nobody at 127.0.0.1'],
+  );
+  t.match(versions[0]?.author, { user: 'ann', certificate: 'ann', via: undefined });
 });
 
 t.test('the login of an operator is as good as the certificate of one', async (t) => {

@@ -731,3 +731,21 @@ t.test('requests wait at the proxy while the view is short', async (t) => {
   bench.do({ type: 'ViewReceived', view: { ...view(3, 'a c'), minCopies: 2 } });
   t.match(bench.sent, [{ node: 'a' }]);
 });
+
+t.test('every attempt of a write names the sender that the proxy saw (A2, A3)', async (t) => {
+  const bench = new Bench();
+  const sender = { address: '10.0.0.1' };
+  const operation = { ...putOf('k', 'v'), sender: { address: 'forged' } };
+  bench.do({ type: 'ViewReceived', view: view(1, 'a b') });
+  for (const node of 'ab') bench.do({ type: 'NodeConnected', node });
+  bench.do({ type: 'OperationReceived', token: 1, operation, sender, timeoutMs: 5_000 });
+  bench.do({ type: 'NodeLost', node: 'a', unsent: new Set() });
+  bench.do({ type: 'ViewReceived', view: view(2, 'b') });
+  t.same(
+    bench.sent.map(({ node, operation }) => [node, operation.sender]),
+    [
+      ['a', sender],
+      ['b', sender],
+    ],
+  );
+});

@@ -56,6 +56,26 @@ t.test('a proxy goes round a cut, and returns to the direct way', async (t) => {
   t.ok(relays.to('c:1').isClosed);
 });
 
+t.test('a relay names a caller that it cannot believe (A2)', async (t) => {
+  const senderFrom = (isOfProxy: boolean) => {
+    const nodes = new FakeDialer<SessionRequest, SessionResponse>();
+    const caller = new FakeChannel<SessionResponse, RelayRequest>('', {
+      message: ignore,
+      closed: ignore,
+    });
+    const operations = [{ ...putOf('k', 'v'), sender: { address: '10.0.0.1' } }];
+    const relay = acceptRelay(
+      nodes,
+      () => view(1, 'a c'),
+      '10.0.0.9',
+    )(Object.assign(caller, { isOfProxy }));
+    relay.message({ member: 'a', request: { operations, cancelled: [] } });
+    return nodes.channels[0]?.sent[0]?.operations[0]?.sender;
+  };
+  t.same(senderFrom(true), { address: '10.0.0.1' });
+  t.match(senderFrom(false), { address: '10.0.0.1', via: '10.0.0.9' });
+});
+
 t.test('a relay reaches members only, and lends nobody its certificate', async (t) => {
   const relay = (member: string, operation = putOf('k', 'v')) => {
     const nodes = new FakeDialer<SessionRequest, SessionResponse>();
@@ -63,7 +83,11 @@ t.test('a relay reaches members only, and lends nobody its certificate', async (
       message: ignore,
       closed: ignore,
     });
-    acceptRelay(nodes, () => view(1, 'a c'))(caller).message({
+    acceptRelay(
+      nodes,
+      () => view(1, 'a c'),
+      '10.0.0.9',
+    )(caller).message({
       member,
       request: { operations: [operation], cancelled: [] },
     });

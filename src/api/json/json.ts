@@ -62,7 +62,12 @@ export function historyJson(response: HistoryResponse): string {
 }
 
 export function keyVersionJson(version: KeyVersion): string {
-  return `{"deleted":${version.deleted},${objectFields(version)}${timeField(version)}}`;
+  return `{"deleted":${version.deleted},${objectFields(version)}${originFields(version)}}`;
+}
+
+function originFields(change: Pick<KeyVersion, 'time' | 'author'>): string {
+  const { author } = change;
+  return timeField(change) + (author === undefined ? '' : `,"author":${JSON.stringify(author)}`);
 }
 
 function timeField({ time }: Pick<KeyVersion, 'time'>): string {
@@ -76,7 +81,7 @@ export function changesJson(revision: number, changes: readonly KeyChange[]): st
 function changeJson(change: KeyChange): string {
   const { key, deleted, previous } = change;
   const replaced = previous === undefined ? '' : `,"previous":{${objectFields(previous)}}`;
-  return `{"key":"${toBase64(key)}","deleted":${deleted},${objectFields(change)}${replaced}}`;
+  return `{"key":"${toBase64(key)}","deleted":${deleted},${objectFields(change)}${replaced}${originFields(change)}}`;
 }
 
 export function putJson({ revision, served }: PutResponse): string {

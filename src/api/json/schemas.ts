@@ -169,8 +169,21 @@ const Entry = answer({ key: bytes, ...stored, valueBytes: optional(whole) }, { $
 const time = optional(
   Type.String({ description: 'When the revision was written: ISO 8601, UTC.' }),
 );
-const versions = listOf(answer({ deleted: flag, ...stored, time }));
-const change = answer({ key: bytes, deleted: flag, ...stored, previous: optional(answer(stored)) });
+const author = optional(
+  Type.Partial(answer({ user: text, address: text, certificate: text, via: text, reason: text }), {
+    $id: 'Author',
+    description: 'Who made the change. It needs withAuthor, and the role root.',
+  }),
+);
+const versions = listOf(answer({ deleted: flag, ...stored, time, author }));
+const change = answer({
+  key: bytes,
+  deleted: flag,
+  ...stored,
+  previous: optional(answer(stored)),
+  time,
+  author,
+});
 const results = listOf(anyObject, { description: 'One for each step that ran.' });
 
 export const Stored = answer({ ...stored, served }, { $id: 'Stored' });

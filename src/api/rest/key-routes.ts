@@ -126,10 +126,10 @@ export const keyRoutes: readonly ApiRoute[] = [
   }),
   route('GET', '/v1/history/{key}', {
     says: 'List the versions of a key, newest first',
-    query: partial({ limit: whole, before: long, withTime: flag, ...where }),
+    query: partial({ limit: whole, before: long, withTime: flag, withAuthor: flag, ...where }),
     answer: schema.History,
     async run(request) {
-      const { limit = 0, before, node = '', local = false, withTime } = request.query;
+      const { limit = 0, before, node = '', local = false, withTime, withAuthor } = request.query;
       const key = percentDecoded(request.parameter, 'key');
       const asked = {
         key,
@@ -138,6 +138,7 @@ export const keyRoutes: readonly ApiRoute[] = [
         node,
         local,
         withTime,
+        withAuthor,
       };
       return json(historyJson(await request.run('history', asked)));
     },

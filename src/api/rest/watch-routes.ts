@@ -29,6 +29,7 @@ const watchQuery = partial({
   to: text,
   revision: long,
   previous: flag,
+  withAuthor: flag,
   puts: flag,
   deletions: flag,
 });
@@ -94,6 +95,7 @@ function watch({ context, call, query, encodedQuery }: ApiRequest<typeof watchQu
     keys: 'key' in query ? undefined : range,
     revision: /^\d{1,15}$/.test(last) ? Number(last) + 1 : wholeOf(query.revision, 'revision'),
     previous: query.previous === true,
+    withAuthor: query.withAuthor || undefined,
     noPuts: query.puts === false,
     noDeletions: query.deletions === false,
     token: call.token,

@@ -137,12 +137,13 @@ export class Draft {
       clockOffsetMs: this.#stamp.clockOffsetMs,
       request: write.request,
       trace: write.trace,
+      author: write.author,
       payload,
       checksum: payloadChecksum(payload),
       isGroup: false,
     });
     const evaluated = results && { asked, results };
-    this.bytes += payload.byteLength + 64 + bytesOf(evaluated);
+    this.bytes += payload.byteLength + 64 + (write.author?.length ?? 0) + bytesOf(evaluated);
     const drafted = { id, write, evaluated };
     this.#requests.set(`${write.request.seq}/${client}`, drafted);
     this.#waiting.push(drafted);

@@ -24,6 +24,8 @@ export interface WriteRequest extends ClientRequest {
   /** If the decision lacks a value, the core drops the write: the shell loads the value, and hands the write over again. */
   readonly stored: StoredKeys;
   readonly request: RequestId;
+  /** As in `Envelope`. It takes no part in any decision (A1). */
+  readonly author?: Uint8Array | undefined;
   /** 25 bytes or empty. */
   readonly trace: Uint8Array;
   /** When the write came to this node, for traces. */

@@ -2,6 +2,7 @@ import { noBytes, toMapKey } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import type { Served } from '../../gen/keychaindb/v1/kv.js';
 import { type Claim, callerOf } from '../../model/auth/claim.js';
+import { seesAuthors } from '../../model/operations/author.js';
 import type { Found, KeyState } from '../../model/operations/key-state.js';
 import { isForHead, isLocalRead, needsOf, operationOf } from '../../model/operations/lookup.js';
 import type { Answer, AskedRead, KeyRead, StateRead } from '../../model/operations/operation.js';
@@ -14,7 +15,7 @@ import { parkedReadsMax } from '../protocol/limits.js';
 import type { LeaseRequest, ReadRequest, Token } from '../protocol/messages.js';
 import { oldestReadable, stagedAt } from '../protocol/read.js';
 import { isConfirmed, nextTicket } from '../protocol/replica-reads.js';
-import { revisionAtTime, timeOfRevision } from '../store/entry-of-revision.js';
+import { originOfRevision, revisionAtTime } from '../store/entry-of-revision.js';
 import { noRow } from '../store/key-index.js';
 import { DecisionState, StoredState } from '../store/stored-state.js';
 import { replaced } from '../store/version-store.js';
@@ -246,8 +247,10 @@ export class Reads {
       historyFrom,
       leases: () => state.ledger.leases.granted,
       revisionAt: (time: number) => revisionAtTime(this.#parts, state.ledger.watermark.index, time),
-      timeOf: (write: { readonly revision: number }) =>
-        timeOfRevision(log, state.ledger.watermark.index, write),
+      originOf: (write: { readonly revision: number }, withAuthor = false) => {
+        const isShown = withAuthor && seesAuthors(state.ledger.users, callerOf(claim));
+        return originOfRevision(log, state.ledger.watermark.index, write, isShown);
+      },
       hold: () => versions.holds.add(revision, clock.monotonic()),
       decide: <Result>(run: (keys: KeyState) => Result) =>
         decideAt(this.#parts, revision, ({ keys }) => run(keys)),

@@ -1,7 +1,8 @@
 import { noBytes, toMapKey } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
-import type { RequestId } from '../../gen/keychaindb/v1/log.js';
+import type { Author, RequestId } from '../../gen/keychaindb/v1/log.js';
+import { callerOf } from '../../model/auth/claim.js';
 import { contentsOf, isCostly, needsOf, operationOf } from '../../model/operations/lookup.js';
 import type { AskedWrite } from '../../model/operations/operation.js';
 import { resultOf } from '../../model/operations/records.js';
@@ -13,6 +14,7 @@ import type { ChainInput, Effect } from '../protocol/inputs.js';
 import { blockBytesMax, crowdedSilenceMs, stagedBytesMax } from '../protocol/limits.js';
 import type { WriteRequest } from '../protocol/messages.js';
 import { DecisionState } from '../store/stored-state.js';
+import { Authors } from './authors.js';
 import type { Pending, PendingRequests, RequestParts } from './pending.js';
 import { decideAt } from './reads.js';
 
@@ -30,6 +32,7 @@ const overheadBytes = 256;
 interface Write {
   readonly pending: Pending;
   readonly claim: WriteRequest['claim'];
+  readonly author: WriteRequest['author'];
   /** The newest committed keys, with the values that were loaded for this write. */
   readonly keys: DecisionState;
   readonly bytes: number;
@@ -43,6 +46,7 @@ export class Writes {
   readonly #parts: RequestParts;
   readonly #pending: PendingRequests;
   readonly #minted: MintedIds;
+  readonly #authors: Authors | undefined;
   readonly #newest = (): number => this.#parts.state.ledger.committedRevision;
   #collecting: Write[] = [];
   #collectingBytes = 0;
@@ -51,10 +55,15 @@ export class Writes {
   /** Entries that the next block may have. */
   #blockEntries = blockEntriesMin;
 
-  constructor(parts: RequestParts, pending: PendingRequests, random: Random) {
+  constructor(
+    parts: RequestParts,
+    pending: PendingRequests,
+    { random, authors = true }: { readonly random: Random; readonly authors?: boolean | undefined },
+  ) {
     this.#parts = parts;
     this.#pending = pending;
     this.#minted = new MintedIds(random);
+    this.#authors = authors ? new Authors() : undefined;
   }
 
   /** Bytes of writes that wait for the disk. */
@@ -63,7 +72,7 @@ export class Writes {
   }
 
   /** Takes a valid write. */
-  take(pending: Pending): void {
+  take(pending: Pending, sender?: Author): void {
     if (this.#refusedAsFull(pending)) return;
     const { versions, tickets } = this.#parts;
     const asked = pending.request.operation as AskedWrite;
@@ -78,7 +87,8 @@ export class Writes {
       if (name !== last) bytes += keys.valueBytes(name);
       last = name;
     }
-    this.#collect({ pending, claim, keys, bytes });
+    const author = this.#authors?.of(asked, sender, callerOf(claim));
+    this.#collect({ pending, claim, author, keys, bytes });
   }
 
   #refusedAsFull({ token }: Pending): boolean {
@@ -159,7 +169,7 @@ export class Writes {
     return this.#collecting.splice(0, count);
   }
 
-  #hand({ pending, claim, keys: stored }: Write, now: number): WriteRequest {
+  #hand({ pending, claim, author, keys: stored }: Write, now: number): WriteRequest {
     const { token, deadline, beganAt: arrivedAt, request: sent } = pending;
     const asked = sent.operation as AskedWrite;
     pending.handedAt ??= now;
@@ -167,7 +177,18 @@ export class Writes {
     const request = asked.value.request ?? this.#minted.next(arrivedAt);
     const trace = sent.trace.byteLength === contextBytes ? sent.trace : noBytes;
     const { acceptsStaged } = sent;
-    return { token, deadline, claim, asked, stored, request, trace, arrivedAt, acceptsStaged };
+    return {
+      token,
+      deadline,
+      claim,
+      author,
+      asked,
+      stored,
+      request,
+      trace,
+      arrivedAt,
+      acceptsStaged,
+    };
   }
 
   /** Sets the size of the next block, so that one turn takes about `blockMs`. */

@@ -2,6 +2,7 @@ import { KeychainError } from '../../base/errors.js';
 import type { Envelope } from '../../gen/keychaindb/v1/log.js';
 import type { EventLog } from '../../log/event-log.js';
 import type { Records } from '../../log/records.js';
+import { authorOf, type Origin } from '../../model/operations/author.js';
 import { revisionBefore, revisionOf } from '../ledger/fold.js';
 import { refuseDoubtfulTime, type StampedState, wallOf } from '../ledger/log-time.js';
 import { entryOf, readBase, revisionOfBase } from './base.js';
@@ -83,16 +84,18 @@ async function entryAt(log: SearchedLog, index: number): Promise<Envelope | unde
   return block?.entries.find((each) => each.index === index);
 }
 
-/** When a revision was written; undefined if its entry is compacted. Its log index saves the search. */
-export async function timeOfRevision(
+/** When and by whom a revision was written; undefined if its entry is compacted. Its log index saves the search. */
+export async function originOfRevision(
   log: SearchedLog & Pick<EventLog, 'settled'>,
   last: number,
   { revision, index }: { readonly revision: number; readonly index?: number | undefined },
-): Promise<number | undefined> {
+  withAuthor = false,
+): Promise<Origin | undefined> {
   await log.settled();
   const entry = await (index ? entryAt(log, index) : entryOfRevision(log, last, revision));
   // The first entry of a compacted log may only repeat the revision of a dropped one.
-  return entry && revisionBefore(entry) < revision ? wallOf(entry) : undefined;
+  if (entry === undefined || revisionBefore(entry) >= revision) return undefined;
+  return { time: wallOf(entry), author: withAuthor ? authorOf(entry) : undefined };
 }
 
 /** Revisions and times never fall from one entry to the next, so the search halves the log with each block that it reads. */

@@ -7,10 +7,12 @@ import type { ProcessUsage } from '../../base/process-usage.js';
 import type { KeyChange } from '../../gen/keychaindb/v1/kv.js';
 import type { DeletedRange, EntryId, Envelope } from '../../gen/keychaindb/v1/log.js';
 import { type EventLog, type LogBlock, refuseDropped } from '../../log/event-log.js';
+import { authorOf, type Origin } from '../../model/operations/author.js';
 import { namesOf } from '../../model/operations/key-range.js';
 import { type KeyValue, shownObject } from '../../model/operations/key-value.js';
 import type { WatchPart } from '../../rpc/streams/watch-parts.js';
 import { revisionOf } from '../ledger/fold.js';
+import { wallOf } from '../ledger/log-time.js';
 import type { NodeState } from '../protocol/state.js';
 import { noRow, type Row } from '../store/key-index.js';
 import type { VersionStore } from '../store/version-store.js';
@@ -39,6 +41,8 @@ export interface FeedOptions {
   readonly history: Pick<VersionStore, 'index' | 'holds' | 'replacedObject' | 'whyUnreadable'>;
   readonly clock: Pick<Clock, 'soon' | 'monotonic'>;
   readonly meter: WatchMeter;
+  /** A4. Absent: no watch does. */
+  readonly seesAuthors?: (watch: ClientWatch) => boolean;
   /** Absent: a revision may have any size. */
   readonly usage?: Pick<ProcessUsage, 'heldBytes' | 'limitBytes'> | undefined;
   /** Absent: no spans are recorded. */
@@ -137,6 +141,7 @@ export class Feed {
     for (const entry of entries) this.#revision = Math.max(this.#revision, revisionOf(entry));
     if (this.watches.all.size === 0) return;
     const revision = this.#revision;
+    const { seesAuthors } = this.#options;
     let shares = new Shares(this.watches);
     let [last, sharedBytes] = [0, 0];
     let deferred: ReadonlySet<ClientWatch> | undefined;
@@ -146,7 +151,7 @@ export class Feed {
       const isLarge = deletedRanges.length > 0 || bytes > previousBytesMax;
       const isFull = shares.matches >= matchesMax || sharedBytes > previousBytesMax;
       if (last > 0 && (isFull || isLarge || deferred !== undefined)) {
-        await this.#send(shares.all(deferred), last);
+        await this.#send(shares.all(deferred, seesAuthors), last);
         await nextTurn(this.#options.clock);
         shares = new Shares(this.watches);
         [last, sharedBytes] = [0, 0];
@@ -157,7 +162,7 @@ export class Feed {
       for (const change of changes) shares.add(change);
       if (changes.length + deletedRanges.length > 0) last = revisionOf(entry);
     }
-    await this.#send(shares.all(deferred), revision);
+    await this.#send(shares.all(deferred, seesAuthors), revision);
   }
 
   /** Bytes of the values that these changes have replaced, if any watch may want them. */
@@ -284,7 +289,10 @@ export class Feed {
       const ids = watches.filter((watch) => this.watches.all.has(watch)).map(({ id }) => id);
       if (ids.length === 0) continue;
       this.#options.meter.events += ids.length * told.length;
-      reader.send(ids, { changes: told, revision });
+      reader.send(ids, {
+        changes: share.origin === '' ? told : withOrigins(told, share),
+        revision,
+      });
       if (traces === undefined) continue;
       for (const [place, { trace }] of told.entries()) {
         const entry = trace && changes[place]?.entry;
@@ -333,6 +341,21 @@ export class Feed {
       ? noRow
       : this.#options.history.index.find(name, replaced.revision);
   }
+}
+
+/** @param shown the changes of the share, as other watches get them */
+function withOrigins(
+  shown: readonly KeyChange[],
+  { changes, origin }: Share,
+): readonly KeyChange[] {
+  let last: { readonly entry: Envelope; readonly origin: Origin } | undefined;
+  return changes.map(({ entry }, place) => {
+    if (last?.entry !== entry) {
+      const author = origin === 'author' ? authorOf(entry) : undefined;
+      last = { entry, origin: { time: wallOf(entry), author } };
+    }
+    return { ...(shown[place] as KeyChange), ...last.origin };
+  });
 }
 
 function oversized(revision: number, bytes: number, limit: number): KeychainError {

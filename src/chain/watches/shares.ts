@@ -23,6 +23,7 @@ export interface Watch<Reader = object> {
   readonly previous: boolean;
   /** As in WatchStart. */
   readonly deferPrevious?: boolean | undefined;
+  readonly withAuthor?: boolean | undefined;
   readonly noPuts: boolean;
   readonly noDeletions: boolean;
   /** Names the user; absent: nobody has logged in. */
@@ -56,7 +57,11 @@ export interface Share<Reader = object> {
   readonly previous: boolean;
   /** Of those they get all but the values. */
   readonly isDeferred: boolean;
+  readonly origin: ShownOrigin;
 }
+
+/** What a watch gets of the origin of each change; '': nothing. */
+export type ShownOrigin = '' | 'time' | 'author';
 
 /** The changes that an entry made, in order. The keys of its large deletions are only in the index. */
 export function changesIn(entry: Envelope): {
@@ -111,8 +116,12 @@ export class Shares<Reader extends object> {
   /**
    * A watch that came after a change was added must not want that change.
    * @param deferred the watches that get no previous values now
+   * @param seesAuthors asked for each watch that wants authors (A4)
    */
-  all(deferred?: ReadonlySet<Watch<Reader>>): readonly Share<Reader>[] {
+  all(
+    deferred?: ReadonlySet<Watch<Reader>>,
+    seesAuthors?: (watch: Watch<Reader>) => boolean,
+  ): readonly Share<Reader>[] {
     const readers = new Map<Reader, Map<string, Share<Reader>>>();
     for (const [same, places] of this.#places) {
       const known = new Map<number, Wanted>();
@@ -126,9 +135,10 @@ export class Shares<Reader extends object> {
           readers.set(reader, shares);
         }
         const isDeferred = deferred?.has(watch) === true;
+        const origin = !watch.withAuthor ? '' : seesAuthors?.(watch) ? 'author' : 'time';
         const name = previous
-          ? `${isDeferred ? 'deferred' : 'previous'} ${wanted.places}`
-          : wanted.places;
+          ? `${origin}${isDeferred ? 'deferred' : 'previous'} ${wanted.places}`
+          : origin + wanted.places;
         const share = shares.get(name);
         if (share !== undefined) share.watches.push(watch);
         else
@@ -138,6 +148,7 @@ export class Shares<Reader extends object> {
             changes: wanted.changes,
             previous,
             isDeferred,
+            origin,
           });
       }
     }

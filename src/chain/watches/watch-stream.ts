@@ -127,7 +127,8 @@ export class WatchStream implements ChannelHandler<WatchRequest>, Reader {
     const keys = watchedKeys(start);
     const isResumed = start.resumed === true && this.#options.isOfProxy;
     const wanted = { keys, previous, deferPrevious, noPuts, noDeletions, token, isResumed };
-    const watch = { id, reader: this, ...wanted, next, hasBegun: false };
+    const { withAuthor } = start;
+    const watch = { id, reader: this, ...wanted, withAuthor, next, hasBegun: false };
     this.#watches.set(id, watch);
     // Each watch that begins is answered.
     if (this.isFull) this.#postponed.add(watch);

@@ -5,10 +5,11 @@ import { clientSilenceMs } from '../../base/timing.js';
 import type { WatchRequest, WatchResponse } from '../../gen/keychaindb/v1/kv.js';
 import type { EntryId } from '../../gen/keychaindb/v1/log.js';
 import { BlocksDropped, type EventLog } from '../../log/event-log.js';
-import type { Claim } from '../../model/auth/claim.js';
+import { type Claim, callerOf } from '../../model/auth/claim.js';
 import type { Need } from '../../model/auth/need.js';
 import type { Tickets } from '../../model/auth/tickets.js';
 import type { Users } from '../../model/auth/users.js';
+import { seesAuthors } from '../../model/operations/author.js';
 import { needOfWatch } from '../../model/operations/watch.js';
 import type { Acceptor, Channel } from '../../rpc/streams/channel.js';
 import { Keepalive } from '../../rpc/streams/keepalive.js';
@@ -358,7 +359,9 @@ export class Watches {
   }
 
   #feed(after: EntryId, revision: number): Feed {
-    return new Feed({ ...this.#options, meter: this.meter }, after, revision);
+    const maySee = (watch: ClientWatch): boolean =>
+      seesAuthors(this.#options.state.ledger.users, callerOf(this.#claims.get(watch)));
+    return new Feed({ ...this.#options, meter: this.meter, seesAuthors: maySee }, after, revision);
   }
 
   /** Tells the watches of a feed of every commit, until none is left. */

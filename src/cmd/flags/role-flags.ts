@@ -186,6 +186,12 @@ const tokenFlags = {
   },
 } as const;
 
+const authorFlags = {
+  '--authors': {
+    help: 'Record the user, address and certificate name of each write in the log. This is on by default: --authors=false on all servers records none.',
+  },
+} as const;
+
 const watchFlags = {
   '--watch-progress-notify-interval <duration>': {
     help: 'Notify an idle etcd watch that has progress_notify at this interval. The default is 5s.',
@@ -346,6 +352,7 @@ export const serverFlags = {
       parse: clientUrls,
     },
     ...tokenFlags,
+    ...authorFlags,
     ...watchFlags,
     ...pageFlags,
     ...workersFlags,
@@ -389,6 +396,7 @@ export const nodeFlags = {
   ...limitFlags,
   ...cacheFlags,
   ...tokenFlags,
+  ...authorFlags,
   ...compactionFlags,
   ...archiveFlags,
   ...telemetryFlags,
@@ -402,6 +410,7 @@ export const proxyFlags = {
   ...workersFlags,
   ...coordinatorsFlags,
   ...watchFlags,
+  ...authorFlags,
   ...timingFlags(),
   ...limitFlags,
   ...telemetryFlags,

@@ -32,7 +32,7 @@ export const history: ReadOperation<'history'> = {
 };
 
 async function pageOf(
-  { key, before, limit, withTime }: HistoryRequest,
+  { key, before, limit, withTime, withAuthor }: HistoryRequest,
   state: StateView,
 ): Promise<Omit<HistoryResponse, 'served'>> {
   const most = Math.min(limit === 0 ? limitDefault : limit, limitMax);
@@ -43,7 +43,8 @@ async function pageOf(
   const all: ShownVersion[] = [];
   for (const version of versions) {
     const write = { revision: version.revision, index: version.object?.index };
-    all.push(withTime ? { ...shown(version), time: await state.timeOf(write) } : shown(version));
+    const origin = withTime || withAuthor ? await state.originOf(write, withAuthor) : undefined;
+    all.push({ ...shown(version), ...origin });
   }
   return { versions: all, revision, more, historyFrom };
 }

@@ -54,7 +54,7 @@ export const range: ReadOperation<'range'> = {
       const goesOn = value.page.length > 0 || request.keysOnly || request.held === true;
       if (request.hold === true && goesOn) state.hold();
       if (request.withTime === true)
-        value = { ...value, time: await state.timeOf({ revision: state.revision }) };
+        value = { ...value, time: (await state.originOf({ revision: state.revision }))?.time };
       if (request.findTime === undefined) return { $case: 'range', value: { ...value, served } };
       const revisionAtTime = Math.min(state.revision, await state.revisionAt(request.findTime));
       return { $case: 'range', value: { ...value, revisionAtTime, served } };

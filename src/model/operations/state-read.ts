@@ -1,4 +1,5 @@
 import type { Users } from '../auth/users.js';
+import type { Origin } from './author.js';
 import type { KeyRange } from './key-range.js';
 import type { KeyState } from './key-state.js';
 import type { KeyValue } from './key-value.js';
@@ -33,11 +34,14 @@ export interface StateView extends StateKeys {
   leases(): ReadonlyMap<string, { readonly ttlSeconds: number }>;
   /** The newest committed revision at a wall-clock time. It may be called after an `await`. Rejects with COMPACTED. */
   revisionAt(time: number): Promise<number>;
-  /** When a revision was written; undefined: its entry is compacted. It may be called after an `await`. */
-  timeOf(write: {
-    readonly revision: number;
-    readonly index?: number | undefined;
-  }): Promise<number | undefined>;
+  /** When a revision was written, and by whom if the caller may see that (A4). Undefined: its entry is compacted. It may be called after an `await`. */
+  originOf(
+    write: {
+      readonly revision: number;
+      readonly index?: number | undefined;
+    },
+    withAuthor?: boolean,
+  ): Promise<Origin | undefined>;
   /** Keeps this state for further reads, for a minute. */
   hold(): void;
   /** Runs a pure function on the keys. If it needs values from the disk, they are loaded, and it runs again. */

@@ -9,7 +9,7 @@ import type {
 } from '../../gen/keychaindb/v1/kv.js';
 import { isMendedByLogin } from '../../model/auth/token.js';
 import { whyNotCertified } from '../../model/operations/login.js';
-import { type Call, callerWaits, hostOf } from '../../rpc/call.js';
+import { type Call, type Connection, callerWaits } from '../../rpc/call.js';
 import { certifiedUser } from '../../rpc/certified-user.js';
 import type { Edge } from '../../rpc/operations.js';
 import type { OpenWatch, ResumingWatches, WatchReader } from '../../rpc/retry/watches.js';
@@ -41,8 +41,13 @@ export interface LoginsOptions extends Pick<CertifiedUsersOptions, 'namesUsers'>
   readonly random: Random;
   readonly audit: Audit | undefined;
   readonly meter?: LoginsMeter | undefined;
-  /** Takes an operation to a node as it is. */
-  route(operation: Operation, edge: Edge, resend?: Resend): Promise<OperationResult>;
+  /** Takes an operation to a node as it is. @param client the author of a write, if the edge is not its call */
+  route(
+    operation: Operation,
+    edge: Edge,
+    resend?: Resend,
+    client?: Connection,
+  ): Promise<OperationResult>;
 }
 
 /** Turns the passwords and certificates of clients into the keys and tokens that nodes accept. */
@@ -60,7 +65,7 @@ export class Logins {
       clock,
       random,
       audit,
-      ask: (asked) => this.#asCaller(asked, 'grpc'),
+      ask: (asked, client) => this.#asCaller(asked, 'grpc', client),
     });
     this.#users = new CertifiedUsers({ clock, namesUsers, ask: (asked) => route(asked, 'grpc') });
   }
@@ -108,22 +113,21 @@ export class Logins {
     const { clock, meter } = this.#options;
     const call = typeof edge === 'string' ? undefined : edge;
     const beganAt = clock.monotonic();
-    const source = call && hostOf(call.connection.peer);
-    const result = await this.#secrets.run(asked, callerWaits(asked), source);
+    const result = await this.#secrets.run(asked, callerWaits(asked), call?.connection);
     const now = clock.monotonic();
     if (call !== undefined) meter?.answered(call, asked, result.result, now - beganAt, now);
     return result;
   }
 
-  #asCaller(asked: Operation, edge: Edge): Promise<OperationResult> {
+  #asCaller(asked: Operation, edge: Edge, client?: Connection): Promise<OperationResult> {
     const { clock, route } = this.#options;
     const user = certifiedUser(asked.token);
-    if (user === undefined) return route(asked, edge);
+    if (user === undefined) return route(asked, edge, undefined, client);
     const sent = { ...asked, token: this.#users.tokenOf(user) };
     const beganAt = clock.monotonic();
-    return route(sent, edge, (result) =>
-      isOfNobody(result) ? this.#users.named(user, sent, beganAt, result) : undefined,
-    );
+    const resend: Resend = (result) =>
+      isOfNobody(result) ? this.#users.named(user, sent, beganAt, result) : undefined;
+    return route(sent, edge, resend, client);
   }
 }
 

@@ -16,6 +16,7 @@ import { hashOf, saltBytes } from '../../model/auth/password.js';
 import { nameFault } from '../../model/operations/change-auth.js';
 import { askedOf, responseTo } from '../../model/operations/lookup.js';
 import type { Asked, RequestOf, ResponseOf, Verb } from '../../model/operations/operation.js';
+import { type Connection, hostOf } from '../../rpc/call.js';
 import { failureOf } from '../../rpc/operations.js';
 import { errorResult } from '../../rpc/streams/operation-error.js';
 import type { Audit } from './audit.js';
@@ -28,7 +29,7 @@ export interface SecretsOptions {
   readonly random: Random;
   readonly audit: Audit | undefined;
   /** Sends an operation to the chain. */
-  ask(operation: Operation): Promise<OperationResult>;
+  ask(operation: Operation, client?: Connection): Promise<OperationResult>;
 }
 
 /** Does the request carry a secret? A login with a key counts, too: a client can make the key of a guessed password. */
@@ -51,6 +52,8 @@ interface Given {
   readonly operation: Operation;
   /** Monotonic milliseconds. */
   readonly until: number;
+  readonly client: Connection | undefined;
+  /** The client's address, without its port. */
   readonly source: string;
 }
 
@@ -71,14 +74,19 @@ export class Secrets {
     this.#throttle = new LoginThrottle(options.clock);
   }
 
-  /** Runs an operation that has a secret, with `timeoutMs` for all of it. @param source the client's address, without its port */
-  async run(operation: Operation, timeoutMs: number, source = ''): Promise<OperationResult> {
-    const given = { operation, source, until: this.#options.clock.monotonic() + timeoutMs };
+  /** Runs an operation that has a secret, with `timeoutMs` for all of it. */
+  async run(
+    operation: Operation,
+    timeoutMs: number,
+    client?: Connection,
+  ): Promise<OperationResult> {
+    const source = client === undefined ? '' : hostOf(client.peer);
+    const given = { operation, client, source, until: this.#options.clock.monotonic() + timeoutMs };
     try {
       const asked = operation.operation;
       if (asked?.$case === 'login') return await this.#login(given, asked.value);
       if (asked?.$case === 'changeAuth') return await this.#change(given, asked.value);
-      return await this.#options.ask(operation);
+      return await this.#options.ask(operation, client);
     } catch (thrown) {
       return errorResult(operation.id, KeychainError.from(thrown));
     }
@@ -176,10 +184,10 @@ export class Secrets {
   }
 
   /** Sends a part of the work, as the client. */
-  #send({ operation, until }: Given, asked: Asked): Promise<OperationResult> {
+  #send({ operation, client, until }: Given, asked: Asked): Promise<OperationResult> {
     const { id, trace, token } = operation;
     const timeoutMs = Math.ceil(until - this.#options.clock.monotonic());
     if (timeoutMs <= 0) throw new KeychainError('DEADLINE', 'no time is left; nothing was applied');
-    return this.#options.ask({ id, trace, token, timeoutMs, operation: asked });
+    return this.#options.ask({ id, trace, token, timeoutMs, operation: asked }, client);
   }
 }

@@ -86,7 +86,7 @@ const rules: Rules<Step, ProxyInput> = {
 
 function receive(turn: Step, input: OfKind<ProxyInput, 'OperationReceived'>): void {
   const { state } = turn;
-  const { token, operation, timeoutMs, now } = input;
+  const { token, operation, sender, timeoutMs, now } = input;
   const asked = operation.operation;
   assert(asked !== undefined, 'operations are validated before they get here');
   const kind = isRead(asked) ? 'read' : 'write';
@@ -101,6 +101,7 @@ function receive(turn: Step, input: OfKind<ProxyInput, 'OperationReceived'>): vo
   const pending: Pending = {
     token,
     operation,
+    sender,
     kind,
     bytes,
     deadline: now + timeoutMs,
@@ -204,7 +205,7 @@ function messageOf(state: ProxyState, pending: Pending, id: number, now: number)
   // A later attempt does not depend on the near node, which may be the cause of the delay.
   const acceptsStaged = (pending.history.begun === 1 && isNearBehindHead(state)) || undefined;
   const write = withRequestId(operation, pending.request);
-  return { id, timeoutMs, trace, operation: write, token, acceptsStaged };
+  return { id, timeoutMs, trace, operation: write, token, acceptsStaged, sender: pending.sender };
 }
 
 /** Does the node in this process serve, and hear of a commit before the head's answer could arrive? */

@@ -1,7 +1,7 @@
 import { RenewingMap, RenewingSet } from '../../base/renewing-map.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { LogPosition, Operation, OperationResult } from '../../gen/keychaindb/v1/kv.js';
-import type { RequestId } from '../../gen/keychaindb/v1/log.js';
+import type { Author, RequestId } from '../../gen/keychaindb/v1/log.js';
 import type { Kinds } from '../../log/loop/subscribers.js';
 import { type WriteId, WriteIds } from '../../rpc/retry/request-ids.js';
 import type { AttemptHistory, AttemptOutcome, OperationKind } from '../../rpc/retry/retry.js';
@@ -38,6 +38,8 @@ export interface Pending {
   readonly token: number;
   /** As the caller sent it. */
   readonly operation: Operation;
+  /** The client of a write. It replaces whatever the operation states (A2). */
+  readonly sender: Author | undefined;
   readonly kind: OperationKind;
   readonly bytes: number;
   /** Monotonic milliseconds. */
@@ -93,7 +95,12 @@ export interface ProxyState {
 
 /** `now`: monotonic milliseconds. Nodes are named by their ids. */
 export type ProxyInput = { readonly now: number } & Kinds<{
-  OperationReceived: { token: number; operation: Operation; timeoutMs: number };
+  OperationReceived: {
+    token: number;
+    operation: Operation;
+    sender?: Author | undefined;
+    timeoutMs: number;
+  };
   ViewReceived: { view: View };
   NearReported: { isReady: boolean };
   /** Undefined: the near node does not serve. */

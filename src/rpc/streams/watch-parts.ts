@@ -1,4 +1,5 @@
 import type { KeyChange, WatchResponse } from '../../gen/keychaindb/v1/kv.js';
+import type { Author } from '../../gen/keychaindb/v1/log.js';
 
 /** Bytes of changes in one message, about; one change may be larger. */
 const partBytesMax = 2 << 20;
@@ -11,8 +12,19 @@ export type WatchPart = Pick<WatchResponse, 'changes' | 'revision' | 'progress'>
 /** Messages without changes share this list, so that `WatchSender` can join them. */
 export const noChanges: WatchPart['changes'] = [];
 
-export function bytesOfChange({ key, value, previous }: KeyChange): number {
-  return key.byteLength + value.byteLength + (previous?.value.byteLength ?? 0) + overheadBytes;
+export function bytesOfChange({ key, value, previous, author }: KeyChange): number {
+  const bytes = key.byteLength + value.byteLength + (previous?.value.byteLength ?? 0);
+  return bytes + overheadBytes + (author === undefined ? 0 : bytesOfAuthor(author));
+}
+
+function bytesOfAuthor({
+  user = '',
+  address = '',
+  certificate = '',
+  via = '',
+  reason = '',
+}: Author): number {
+  return Buffer.byteLength(user + certificate) + address.length + via.length + reason.length;
 }
 
 export function bytesOfChanges(changes: readonly KeyChange[]): number {

@@ -6,6 +6,7 @@ import {
   Observable,
   of,
   type Subscription,
+  startWith,
   switchMap,
 } from 'rxjs';
 import { ArchiveRelay } from '../../api/archive-relay.js';
@@ -110,7 +111,7 @@ export class ProxyRole {
   readonly #watching: WatchesOptions;
 
   constructor(plan: ProxyPlan, { id, timing: ofNodes }: ServerConfig, host: Host) {
-    const { coordinators, here, limits } = plan;
+    const { coordinators, here } = plan;
     const { clock, random, usage, network, fatal } = host;
     const near = here === undefined ? plan.near : { id: here.node.id, address: here.address };
     this.#id = id;
@@ -154,15 +155,15 @@ export class ProxyRole {
       nearReady$,
       nearWatermark$: here?.node.watermark$,
       strangers$: here === undefined ? strangersOf(host) : undefined,
-      limits,
+      limits: plan.limits,
+      authors: plan.authors,
       certificateNamesUser: () => certificateNamesUser(host.clientAuth, this.#strictFlags$.value),
       telemetry,
       fatal,
       notice: (text) => host.telemetry.log.warn(text),
     });
     const { view$, logins } = this.proxy;
-    this.#learnStrictFlags(plan.strictFlags);
-    view$.subscribe((view) => this.#learnStrictFlags(strictFlagsOf(view)));
+    view$.pipe(map(strictFlagsOf), startWith(plan.strictFlags)).subscribe(this.#learnStrictFlags);
     const operation = askedOf('getAuth', { local: true, summary: true });
     this.#watching = {
       view$,
@@ -244,14 +245,14 @@ export class ProxyRole {
   }
 
   /** Strict flags stay strict: a view may lack the field (base/legacy.ts). */
-  #learnStrictFlags(isStrict: StrictFlags): void {
+  readonly #learnStrictFlags = (isStrict: StrictFlags): void => {
     const known = this.#strictFlags$.value;
     if (isStrict === undefined || known === true || known === isStrict) return;
     this.#strictFlags$.next(isStrict);
     if (isStrict || this.#host.clientAuth !== 'unset') return;
     const warning = `${lenientWarning(this.#id)}: ${lenientRemedies.join('; ')}`;
     this.#host.telemetry.log.warn(`INSECURE: ${warning}`);
-  }
+  };
 
   #etcd(): {
     readonly methods: readonly Method[];

@@ -26,7 +26,7 @@ for (const key of all) {
 
 /** A state with 25 keys. */
 class State extends StoredState implements StateView {
-  readonly timeOf = async (): Promise<undefined> => undefined;
+  readonly originOf = async (): Promise<undefined> => undefined;
   readonly revisionAt = () => Promise.reject(new Error('this state has no log'));
   readonly leases = () => new Map();
   readonly auth = { users: noUsers, caller: undefined, wall: 0, tokenTtlMs: 1 };

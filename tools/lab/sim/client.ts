@@ -11,6 +11,7 @@ import { confirm, isFull, nextId, requestIds, take } from '../../../src/rpc/retr
 import { formatTraceparent } from '../../../src/rpc/streams/trace-context.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import { requestName } from '../revisions/log-entry.js';
+import type { TrueClient } from './authors.js';
 import type { SimCluster } from './cluster.js';
 import type { Calls } from './host.js';
 import type { Place } from './machine.js';
@@ -32,6 +33,7 @@ export class SimClient {
   token: string | undefined;
   readonly #cluster: SimCluster;
   readonly #clock: Clock;
+  readonly #author: TrueClient;
   #ids: ReturnType<typeof requestIds>;
   #preferred = 0;
   /** The second copies of doubled calls, unless they were refused. */
@@ -42,6 +44,7 @@ export class SimClient {
     this.random = random;
     this.#cluster = cluster;
     this.token = cluster.token;
+    this.#author = { address: name, user: cluster.token && 'root' };
     const { schedule } = cluster;
     this.#clock = {
       monotonic: () => schedule.now,
@@ -180,8 +183,10 @@ export class SimClient {
       ...(trace.byteLength > 0 && { traceparent: formatTraceparent(trace) }),
       ...(this.token !== undefined && { authorization: `Bearer ${this.token}` }),
     };
+    const request = isRead(asked) ? undefined : asked.value.request;
+    if (request !== undefined) this.#cluster.authors.sends(this.#author, request);
     void clients
-      .run(path, asked.value, { timeoutMs: remainingMs, headers })
+      .run(path, asked.value, { timeoutMs: remainingMs, headers }, this.name)
       .then(
         (value): AttemptResult<Answer> => {
           if (isRepeated) this.#cluster.coverage.count('deduplicated retry');

@@ -17,6 +17,7 @@ import { CheckFailure, check } from '../base/check.js';
 import type { MemoryEngine } from '../base/memory-engine.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import { Answers } from './answers.js';
+import { AuthorWitness } from './authors.js';
 import type { CommittedChanges } from './committed-changes.js';
 import { Coverage } from './coverage.js';
 import { directoriesOf } from './directories.js';
@@ -78,8 +79,12 @@ export class SimCluster {
   readonly histories = new Histories(this.machines, this.coverage);
   readonly lastCopies = new LastCopies();
   readonly answers = new Answers(this.schedule);
+  readonly authors = new AuthorWitness();
   /** Each runs after every step of `pass`, and throws what it finds. */
-  readonly checkers = new Set<() => void>([() => this.histories.check()]);
+  readonly checkers = new Set<() => void>([
+    () => this.histories.check(),
+    () => this.authors.check(this.ghost),
+  ]);
   readonly spans: Spans;
   readonly programs: Programs;
   /** Some nodes start with --spare. In any cluster a fault may make a spare of a member. */

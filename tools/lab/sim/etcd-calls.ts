@@ -55,6 +55,8 @@ export class EtcdCaller {
 
   /** One random call. @param value no other write has it */
   next(key: string, prefix: string, value: string): Promise<unknown> {
+    const { authors, token } = this.#cluster;
+    authors.sendsWithoutId({ address: this.#name, user: token && 'root' }, value);
     const choice = this.#random.float();
     if (choice < 0.35) return this.#get(key);
     if (choice < 0.5) return this.#list(prefix);

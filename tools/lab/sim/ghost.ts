@@ -32,6 +32,7 @@ export interface GhostEntry {
   /** Of the data after it (R19). */
   readonly revision: number;
   readonly payload: Uint8Array;
+  readonly author?: Uint8Array | undefined;
   /** 0.1.0 wrote the entry: its revision is its index. */
   readonly isOld: boolean;
 }
@@ -648,6 +649,7 @@ function ghostOf(entry: LogBlock['entries'][number]): GhostEntry {
     checksum,
     revision: revisionOf(entry),
     payload: entry.payload,
+    author: entry.author,
     isOld: entry.revision === undefined,
   };
 }

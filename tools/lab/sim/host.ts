@@ -95,9 +95,11 @@ export class Calls {
     this.#guard = guard;
   }
 
-  /** Runs a unary method. Request and response are not encoded. */
-  run(path: string, request: unknown, options: CallOptions): Promise<unknown> {
-    const running = this.#run(path, request, options).finally(() => this.#running.delete(running));
+  /** Runs a unary method. Request and response are not encoded. @param from the caller's address */
+  run(path: string, request: unknown, options: CallOptions, from = ''): Promise<unknown> {
+    const running = this.#run(path, request, options, from).finally(() =>
+      this.#running.delete(running),
+    );
     this.#running.add(running);
     return running;
   }
@@ -108,8 +110,8 @@ export class Calls {
   }
 
   /** Throws the refusal of the guard. */
-  admit(method: Method, headers: CallOptions['headers'], leftMs?: number): Call {
-    const connection = this.#guard.connect({ address: '', hasTls: false }, () => undefined);
+  admit(method: Method, headers: CallOptions['headers'], from: string, leftMs?: number): Call {
+    const connection = this.#guard.connect({ address: from, hasTls: false }, () => undefined);
     const call = new PlainCall('grpc', connection, headers, leftMs);
     const refusal = this.#guard.admit(call, method.definition.path, method.rule);
     if (refusal !== undefined) throw refusal;
@@ -120,10 +122,11 @@ export class Calls {
     path: string,
     request: unknown,
     { headers, timeoutMs }: CallOptions,
+    from: string,
   ): Promise<unknown> {
     const method = this.#guard.find(path);
     if (method?.kind !== 'unary') throw new StatusError(12, `nobody serves ${path} here`);
-    const call = this.admit(method, headers, timeoutMs);
+    const call = this.admit(method, headers, from, timeoutMs);
     try {
       return await this.#guard.run(method, call, request);
     } finally {
@@ -142,8 +145,8 @@ function listen(endpoint: Endpoint, guard: Guard, options: SimHostOptions): List
   for (const method of methods) {
     if (method.kind !== 'stream') continue;
     const { path } = method.definition;
-    network.listen(process, address, path, (channel: Channel<never>, headers) => {
-      const call = calls.admit(method, headersOf(headers, options));
+    network.listen(process, address, path, (channel: Channel<never>, headers, from) => {
+      const call = calls.admit(method, headersOf(headers, options), from);
       const accept = wrap(path, (wrapped) => guard.open(method, call, wrapped));
       const handler = accept(Object.assign(channel, { token: call.token }));
       return {
@@ -155,10 +158,12 @@ function listen(endpoint: Endpoint, guard: Guard, options: SimHostOptions): List
       };
     });
   }
-  network.listen<SentAnswer, SentCall>(process, address, callService, (channel) => ({
+  network.listen<SentAnswer, SentCall>(process, address, callService, (channel, _, from) => ({
     message: (sent) => {
       const headers = headersOf(sent.headers ?? {}, options);
-      void answerTo({ ...sent, headers }, guard, calls).then((answer) => channel.send(answer));
+      void answerTo({ ...sent, headers }, guard, calls, from).then((answer) =>
+        channel.send(answer),
+      );
     },
     closed: () => undefined,
   }));
@@ -176,10 +181,20 @@ function listen(endpoint: Endpoint, guard: Guard, options: SimHostOptions): List
   };
 }
 
-async function answerTo(sent: SentCall, guard: Guard, calls: Calls): Promise<SentAnswer> {
+async function answerTo(
+  sent: SentCall,
+  guard: Guard,
+  calls: Calls,
+  from: string,
+): Promise<SentAnswer> {
   const definition = guard.find(sent.path)?.definition;
   try {
-    const response = await calls.run(sent.path, definition?.requestDeserialize(sent.request), sent);
+    const response = await calls.run(
+      sent.path,
+      definition?.requestDeserialize(sent.request),
+      sent,
+      from,
+    );
     return { response: await bytesOf(definition as Definition, response) };
   } catch (error) {
     return { error };

@@ -17,8 +17,12 @@ import type { Schedule } from './schedule.js';
 
 type Headers = Readonly<Record<string, string>>;
 
-/** Refuses the stream if it throws KeychainError. */
-type SimAcceptor<Out, In> = (channel: Channel<Out>, headers: Headers) => ChannelHandler<In>;
+/** Refuses the stream if it throws KeychainError. @param from the name of the process that dials */
+type SimAcceptor<Out, In> = (
+  channel: Channel<Out>,
+  headers: Headers,
+  from: string,
+) => ChannelHandler<In>;
 
 export interface SimDialer<Out, In> extends Dialer<Out, In> {
   /** `wasConnected`: messages may have left. */
@@ -364,7 +368,7 @@ class Stream {
     listener.process.run(() => {
       if (this.#isBroken) return;
       try {
-        this.#server.handler = listener.accept(this.#server as never, headers);
+        this.#server.handler = listener.accept(this.#server as never, headers, from);
       } catch (error) {
         if (!(error instanceof KeychainError)) throw error;
         this.break(this.#network.delay());

@@ -13,6 +13,7 @@ import {
   type WriteAnswer,
 } from '../revisions/operation.js';
 import { foundObject, pageOperation, stepResults } from '../revisions/record.js';
+import { checkShownAuthor } from './authors.js';
 import type { Answer, Asked, SimClient } from './client.js';
 import type { SimCluster } from './cluster.js';
 
@@ -218,11 +219,20 @@ export class Recorder {
     const { schedule, coverage } = this.#cluster;
     const start = schedule.now;
     const limit = Math.floor(client.random.between(1, 20));
-    const value = { key: Buffer.from(key), limit, before: 0, node: '', local: isLocal };
+    const value = {
+      key: Buffer.from(key),
+      limit,
+      before: 0,
+      node: '',
+      local: isLocal,
+      withAuthor: true,
+    };
     try {
       const answer = await client.read({ $case: 'history', value });
       check(answer.$case === 'history', 'answers', 'a history is answered as one');
       const { revision, more, historyFrom } = answer.value;
+      if (!isLocal)
+        for (const version of answer.value.versions) checkShownAuthor(this.#cluster.ghost, version);
       const versions = answer.value.versions.map((version) => ({
         revision: version.revision,
         object: version.deleted ? undefined : foundObject(version),

@@ -21,7 +21,7 @@ import {
 } from "@grpc/grpc-js";
 import { AuthChange, AuthState, PasswordSalt, Role, Standby, StandbyLag, StandbyMode } from "./auth.js";
 import { View } from "./coordinator.js";
-import { Nothing, RequestId } from "./log.js";
+import { Author, Nothing, RequestId } from "./log.js";
 
 /** The client API. */
 
@@ -203,7 +203,11 @@ export interface HistoryRequest {
   /** As in GetRequest. */
   readonly local: boolean;
   /** Set `time` in each version. */
-  readonly withTime?: boolean | undefined;
+  readonly withTime?:
+    | boolean
+    | undefined;
+  /** Set `time` and `author` in each version. */
+  readonly withAuthor?: boolean | undefined;
 }
 
 export interface HistoryResponse {
@@ -229,7 +233,11 @@ export interface KeyVersion {
     | string
     | undefined;
   /** As in RangeResponse. */
-  readonly time?: number | undefined;
+  readonly time?:
+    | number
+    | undefined;
+  /** Absent: the caller lacks the role root (A4), the log entry is compacted, or it names no author. */
+  readonly author?: Author | undefined;
 }
 
 export interface PutRequest {
@@ -466,7 +474,11 @@ export interface WatchStart {
    * If the previous values of a revision are large, name only their sizes. Without this flag, the watch ends with COMPACTED if they do
    * not fit into the node's memory.
    */
-  readonly deferPrevious?: boolean | undefined;
+  readonly deferPrevious?:
+    | boolean
+    | undefined;
+  /** Set `time` and `author` in each change. */
+  readonly withAuthor?: boolean | undefined;
 }
 
 export interface WatchResponse {
@@ -508,7 +520,12 @@ export interface KeyChange {
     | Uint8Array
     | undefined;
   /** The value of `previous` was left out (`defer_previous`), and has this size. Read it at the revision before this change. */
-  readonly previousBytes?: number | undefined;
+  readonly previousBytes?:
+    | number
+    | undefined;
+  /** For `with_author`, as in KeyVersion. Releases before 0.6.0 leave both out. */
+  readonly time?: number | undefined;
+  readonly author?: Author | undefined;
 }
 
 /** Makes history begin at a revision: older states can't be read any more. */
@@ -783,7 +800,11 @@ export interface Operation {
     | string
     | undefined;
   /** Between servers only: the head may answer this write before its commit, with `staged` in the result. */
-  readonly acceptsStaged?: boolean | undefined;
+  readonly acceptsStaged?:
+    | boolean
+    | undefined;
+  /** Between servers only: the client of this write, as the proxy saw it (A2). A proxy ignores it. */
+  readonly sender?: Author | undefined;
 }
 
 /** Names one entry of the chain's log. */
@@ -1896,7 +1917,15 @@ export const PageToken: MessageFns<PageToken> = {
 };
 
 function createBaseHistoryRequest(): HistoryRequest {
-  return { key: noBytes, limit: 0, before: 0, node: "", local: false, withTime: undefined };
+  return {
+    key: noBytes,
+    limit: 0,
+    before: 0,
+    node: "",
+    local: false,
+    withTime: undefined,
+    withAuthor: undefined,
+  };
 }
 
 export const HistoryRequest: MessageFns<HistoryRequest> = {
@@ -1918,6 +1947,9 @@ export const HistoryRequest: MessageFns<HistoryRequest> = {
     }
     if (message.withTime !== undefined) {
       writer.bool(48, message.withTime);
+    }
+    if (message.withAuthor !== undefined) {
+      writer.bool(56, message.withAuthor);
     }
     return writer;
   },
@@ -1981,6 +2013,14 @@ export const HistoryRequest: MessageFns<HistoryRequest> = {
             }
 
             message.withTime = reader.bool();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.withAuthor = reader.bool();
             continue;
           }
         }
@@ -2095,6 +2135,7 @@ function createBaseKeyVersion(): KeyVersion {
     version: 0,
     lease: undefined,
     time: undefined,
+    author: undefined,
   };
 }
 
@@ -2120,6 +2161,9 @@ export const KeyVersion: MessageFns<KeyVersion> = {
     }
     if (message.time !== undefined) {
       writer.uint64(56, message.time);
+    }
+    if (message.author !== undefined) {
+      Author.encode(message.author, writer.fork(66)).join();
     }
     return writer;
   },
@@ -2191,6 +2235,14 @@ export const KeyVersion: MessageFns<KeyVersion> = {
             }
 
             message.time = reader.uint64Number();
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.author = Author.decode(reader, reader.uint32());
             continue;
           }
         }
@@ -3885,6 +3937,7 @@ function createBaseWatchStart(): WatchStart {
     gather: undefined,
     resumed: undefined,
     deferPrevious: undefined,
+    withAuthor: undefined,
   };
 }
 
@@ -3922,6 +3975,9 @@ export const WatchStart: MessageFns<WatchStart> = {
     }
     if (message.deferPrevious !== undefined) {
       writer.bool(88, message.deferPrevious);
+    }
+    if (message.withAuthor !== undefined) {
+      writer.bool(96, message.withAuthor);
     }
     return writer;
   },
@@ -4025,6 +4081,14 @@ export const WatchStart: MessageFns<WatchStart> = {
             }
 
             message.deferPrevious = reader.bool();
+            continue;
+          }
+          case 12: {
+            if (tag !== 96) {
+              break;
+            }
+
+            message.withAuthor = reader.bool();
             continue;
           }
         }
@@ -4156,6 +4220,8 @@ function createBaseKeyChange(): KeyChange {
     lease: undefined,
     trace: undefined,
     previousBytes: undefined,
+    time: undefined,
+    author: undefined,
   };
 }
 
@@ -4190,6 +4256,12 @@ export const KeyChange: MessageFns<KeyChange> = {
     }
     if (message.previousBytes !== undefined) {
       writer.uint32(80, message.previousBytes);
+    }
+    if (message.time !== undefined) {
+      writer.uint64(88, message.time);
+    }
+    if (message.author !== undefined) {
+      Author.encode(message.author, writer.fork(98)).join();
     }
     return writer;
   },
@@ -4285,6 +4357,22 @@ export const KeyChange: MessageFns<KeyChange> = {
             }
 
             message.previousBytes = reader.uint32();
+            continue;
+          }
+          case 11: {
+            if (tag !== 88) {
+              break;
+            }
+
+            message.time = reader.uint64Number();
+            continue;
+          }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.author = Author.decode(reader, reader.uint32());
             continue;
           }
         }
@@ -6282,6 +6370,7 @@ function createBaseOperation(): Operation {
     valueBytesMax: undefined,
     token: undefined,
     acceptsStaged: undefined,
+    sender: undefined,
   };
 }
 
@@ -6366,6 +6455,9 @@ export const Operation: MessageFns<Operation> = {
     }
     if (message.acceptsStaged !== undefined) {
       writer.bool(184, message.acceptsStaged);
+    }
+    if (message.sender !== undefined) {
+      Author.encode(message.sender, writer.fork(194)).join();
     }
     return writer;
   },
@@ -6592,6 +6684,14 @@ export const Operation: MessageFns<Operation> = {
             }
 
             message.acceptsStaged = reader.bool();
+            continue;
+          }
+          case 24: {
+            if (tag !== 194) {
+              break;
+            }
+
+            message.sender = Author.decode(reader, reader.uint32());
             continue;
           }
         }

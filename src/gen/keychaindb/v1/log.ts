@@ -49,7 +49,36 @@ export interface Envelope {
     | number
     | undefined;
   /** In a chain: the sum of the steps of the cluster's clock, in milliseconds. The clock showed `at` plus this. Absent: 0. */
-  readonly clockOffsetMs?: number | undefined;
+  readonly clockOffsetMs?:
+    | number
+    | undefined;
+  /** In a chain: an Author (A1). Absent: the entry is the head's own, or the head records no authors. */
+  readonly author?: Uint8Array | undefined;
+}
+
+/** Who made a change. A field is absent if it is not known. */
+export interface Author {
+  /** Whose token the head has checked. */
+  readonly user?:
+    | string
+    | undefined;
+  /** The client's IP address, without the port. */
+  readonly address?:
+    | string
+    | undefined;
+  /** The common name in the client's certificate. */
+  readonly certificate?:
+    | string
+    | undefined;
+  /**
+   * The addresses of the processes that passed the write on without the certificate of a proxy, joined by ", " (A2). Address and
+   * certificate are their word.
+   */
+  readonly via?:
+    | string
+    | undefined;
+  /** Why the cluster made the change, such as "lease 7 expired" or "copied from etcd". */
+  readonly reason?: string | undefined;
 }
 
 /** The members of a Raft group. */
@@ -538,6 +567,7 @@ function createBaseEnvelope(): Envelope {
     isGroup: false,
     revision: undefined,
     clockOffsetMs: undefined,
+    author: undefined,
   };
 }
 
@@ -572,6 +602,9 @@ export const Envelope: MessageFns<Envelope> = {
     }
     if (message.clockOffsetMs !== undefined) {
       writer.double(161, message.clockOffsetMs);
+    }
+    if (message.author !== undefined) {
+      writer.bytes(82, message.author);
     }
     return writer;
   },
@@ -667,6 +700,104 @@ export const Envelope: MessageFns<Envelope> = {
             }
 
             message.clockOffsetMs = reader.double();
+            continue;
+          }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.author = reader.bytes();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseAuthor(): Author {
+  return { user: undefined, address: undefined, certificate: undefined, via: undefined, reason: undefined };
+}
+
+export const Author: MessageFns<Author> = {
+  encode(message: Author, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.user !== undefined) {
+      writer.string(10, message.user);
+    }
+    if (message.address !== undefined) {
+      writer.string(18, message.address);
+    }
+    if (message.certificate !== undefined) {
+      writer.string(26, message.certificate);
+    }
+    if (message.via !== undefined) {
+      writer.string(34, message.via);
+    }
+    if (message.reason !== undefined) {
+      writer.string(42, message.reason);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Author {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAuthor() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.user = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.certificate = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.via = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.reason = reader.string();
             continue;
           }
         }

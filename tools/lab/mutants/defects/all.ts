@@ -1,4 +1,5 @@
 import { archive } from './archive.js';
+import { authors } from './authors.js';
 import { chain } from './chain.js';
 import { clusterFlag } from './cluster-flag.js';
 import { commitNotices } from './commit-notices.js';
@@ -33,6 +34,7 @@ export const mutants: readonly Mutant[] = [
   ...log,
   ...store,
   ...users,
+  ...authors,
   ...standby,
   ...sickMembers,
   ...replicas,
