@@ -18,7 +18,7 @@ import type { Installer } from './store/install.js';
 import type { CommitChanges } from './store/node-log.js';
 import type { Links } from './streams/chain-streams.js';
 import type { Peers } from './streams/peers.js';
-import type { Hops } from './telemetry/hops.js';
+import type { Hops, Place } from './telemetry/hops.js';
 import { type NodeTracing, placeIn } from './telemetry/tracing.js';
 import type { Vitals } from './vitals.js';
 import type { Watches } from './watches/watches.js';
@@ -126,15 +126,16 @@ function noteAppend(
   if (active === undefined) return;
   // Sampled writes are recorded as spans. Writes that only carry a trace are looked up in the log later.
   const isTraced = block.entries.some(({ trace }) => trace.byteLength > 0 && !isSampled(trace));
-  // A block that is committed elsewhere already is only caught up with: its times are not those of a write.
-  const isLate =
-    input.type === 'PredecessorSaid' && (input.message.watermark?.index ?? 0) >= block.end.index;
-  const isKept = !isLate && tracing.isOn && block.entries.some(({ trace }) => isSampled(trace));
+  const isKept = block.entries.some((entry) => tracing.records(entry));
   const writes = input.type === 'WritesReceived' ? input.writes : [];
   const arrivalOf = ({ request }: Envelope): number =>
     writes.find((write) => write.request === request)?.arrivedAt ?? input.now;
   const arrivals = isKept && writes.length > 0 ? block.entries.map(arrivalOf) : [];
   const times = { arrived: writes[0]?.arrivedAt ?? input.now, now: clock.monotonic() };
-  const place = tracing.place ?? placeIn(active, self);
+  const own = tracing.place ?? placeIn(active, self);
+  // A block that is committed elsewhere already arrives as at a replica: no write waits for it.
+  const isLate =
+    input.type === 'PredecessorSaid' && (input.message.watermark?.index ?? 0) >= block.end.index;
+  const place: Place = isLate && own.role !== 'replica' ? { ...own, role: 'replica' } : own;
   hops.append(block, place, times, isTraced, isKept, arrivals);
 }

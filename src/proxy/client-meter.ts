@@ -18,7 +18,8 @@ import type { Asked } from '../model/operations/operation.js';
 import { type Call, type CallSum, type Connection, hostOf } from '../rpc/call.js';
 import type { Method, StreamMethod, UnaryMethod } from '../rpc/method.js';
 import { noWeights, type Weights } from '../telemetry/heavy-hitters.js';
-import { clientId, type NamedClient, type RecentLoad } from '../telemetry/load.js';
+import { clientId, type NamedClient, prefixOf, type RecentLoad } from '../telemetry/load.js';
+import type { Attributes } from '../telemetry/span.js';
 import { claimedUser } from './login/audit.js';
 
 /** Who sent a request, which keys it named, and its size. It has no value. */
@@ -112,6 +113,18 @@ export class ClientMeter {
   describe(call: Call, { operation: asked, token }: Operation, answer: Answered): RequestFields {
     const client = this.#clientOf(call, token, reasonOf(answer));
     return fieldsOf(call, client, asked, requestBytesOf(asked) + answerBytesOf(answer));
+  }
+
+  /** For the span of a request. They name what `top` shows, so that its rows lead to traces. */
+  attributes(call: Call, { operation: asked, token }: Operation, answer: Answered): Attributes {
+    const { address, user, certificate } = this.#clientOf(call, token, reasonOf(answer));
+    const extent = extentOf(asked);
+    const prefix = extent === undefined ? '' : prefixOf(firstKeyOf(extent));
+    const attributes: Record<string, string> = { 'client.address': address };
+    if (user !== '') attributes['user.name'] = user;
+    if (certificate !== '') attributes['keychaindb.certificate'] = certificate;
+    if (prefix !== '') attributes['keychaindb.prefix'] = prefix;
+    return attributes;
   }
 
   /** A watch gets changes. They count for its prefix here, and for its client when the stream sends them. */

@@ -7,10 +7,19 @@ import type { Operation, OperationResult } from '../gen/keychaindb/v1/kv.js';
 import type { RequestId } from '../gen/keychaindb/v1/log.js';
 import type { Events } from '../log/loop/loop.js';
 import { isRead, keysOf, revisionIn, verbOf } from '../model/operations/lookup.js';
+import { madeRevision } from '../model/operations/made-revision.js';
 import type { Edge } from '../rpc/operations.js';
 import { contextOf, isSampled, parentIdOf, traceIdOf } from '../rpc/streams/trace-context.js';
 import type { RequestMeter } from '../telemetry/request-meter.js';
-import { type Instance, type Span, SpanKind, type SpanSink, spanOf } from '../telemetry/span.js';
+import { isWithinRatio, type Sampler } from '../telemetry/sampler.js';
+import {
+  type Instance,
+  revisionAttribute,
+  type Span,
+  SpanKind,
+  type SpanSink,
+  spanOf,
+} from '../telemetry/span.js';
 import { FreshIds } from '../telemetry/span-ids.js';
 import { changeSpanOf } from '../telemetry/view-spans.js';
 import { keysText, requestAttributes } from '../telemetry/write-spans.js';
@@ -28,8 +37,7 @@ export interface ProxyTelemetry {
   readonly meter: RequestMeter;
   readonly own: Instance;
   readonly sink: SpanSink;
-  /** The part of operations, 0 to 1, that is recorded if the caller made no decision. */
-  readonly ratio: number;
+  readonly sampler: Sampler;
   /** A write that takes at least this many milliseconds counts as slow and is kept. */
   readonly slowMs: number;
   /** Bytes of keys and values that spans show. */
@@ -103,19 +111,24 @@ export class ProxyTracing {
   }
 
   /**
-   * Returns the operation to pass on. The caller decides whether it is recorded; if the caller doesn't, the ratio does. A
-   * recorded operation carries the context of its span, which is made when the operation is answered.
+   * Returns the operation to pass on. A recorded operation carries the context of its span, which is made when the operation is
+   * answered.
    */
   begin(operation: Operation): Operation {
     const { trace } = operation;
-    if (trace.byteLength > 0 && !isSampled(trace)) return operation;
-    if (trace.byteLength === 0) {
-      const { ratio } = this.#telemetry;
-      if (ratio === 0 || (ratio < 1 && this.#random.float() >= ratio)) return operation;
+    if (!this.#samples(trace)) {
+      if (!isSampled(trace)) return operation;
+      return { ...operation, trace: contextOf(traceIdOf(trace), parentIdOf(trace), false) };
     }
     this.#sampled.next();
     const traceId = traceIdOf(trace) || this.#ids.traceId();
     return { ...operation, trace: contextOf(traceId, this.#ids.spanId(), true) };
+  }
+
+  #samples(trace: Uint8Array): boolean {
+    const { ratio, followsCaller } = this.#telemetry.sampler;
+    if (trace.byteLength === 0) return ratio === 1 || (ratio > 0 && this.#random.float() < ratio);
+    return followsCaller ? isSampled(trace) : isWithinRatio(traceIdOf(trace), ratio);
   }
 
   /** Follows the attempts of operations, from the first sampled one on: a proxy that traces nothing pays nothing. */
@@ -200,7 +213,7 @@ export class ProxyTracing {
   }
 
   #span(caller: Caller, result: OperationResult['result'], now: number, context: Uint8Array): Span {
-    const { own, micros, contentBytes } = this.#telemetry;
+    const { own, micros, contentBytes, clients } = this.#telemetry;
     const { operation, edge, beganAt, parent, request, attempts } = caller;
     const asked = operation.operation;
     const verb = verbOf(operation);
@@ -224,11 +237,12 @@ export class ProxyTracing {
         'db.operation.name': verb,
         'keychaindb.edge': interfaceOf(edge),
         'keychaindb.attempts': attempts,
-        'keychaindb.revision': revisionIn(answer),
+        [revisionAttribute(madeRevision(asked, result))]: revisionIn(answer),
         'keychaindb.epoch': answer?.served?.epoch ?? 0,
         'keychaindb.chain.id': answer?.served?.chainId ?? 0,
         'keychaindb.node': answer?.served?.node ?? '',
         ...requestAttributes(request),
+        ...(typeof edge !== 'string' && clients?.attributes(edge, operation, result)),
         ...(contentBytes > 0 &&
           asked && { 'keychaindb.key': keysText(keysOf(asked), contentBytes) }),
       },

@@ -21,6 +21,7 @@ import type { AuditLog } from '../telemetry/audit-log.js';
 import type { RecentLoad } from '../telemetry/load.js';
 import type { Logger } from '../telemetry/log.js';
 import type { Metrics } from '../telemetry/metrics.js';
+import type { Sampler } from '../telemetry/sampler.js';
 import type { TelemetrySiblings } from '../telemetry/service.js';
 import type { Instance } from '../telemetry/span.js';
 import type { Traces } from '../telemetry/traces.js';
@@ -97,8 +98,7 @@ export interface ProcessTelemetry {
   readonly traffic: Traffic;
   readonly load: RecentLoad;
   readonly wall: WallTime;
-  /** Part of the operations that is traced if the caller hasn't decided. */
-  readonly ratio: number;
+  readonly sampler: Sampler;
   readonly slowMs: number;
   readonly contentBytes: number;
   /** Call this when the process listens: only then are the modules for exports loaded. */

@@ -1,52 +1,47 @@
-import type { tracing } from '@opentelemetry/sdk-node';
-import { type Clock, waitAtMost } from '../base/clock.js';
-import { bypassHttpProxy } from '../base/http-proxy.js';
-import { spanConverter } from './otlp.js';
-import type { Instance, Span, SpanSink } from './span.js';
+import { type Cancel, type Clock, waitAtMost } from '../base/clock.js';
+import type { CollectorSettings } from './otel-settings.js';
+import type { Span } from './span.js';
+import { SpanBatch } from './span-batch.js';
 import type { SpanExporter } from './traces.js';
 
-export interface ExporterOptions {
-  /** Address of the collector: http://host:4318 over HTTP, http://host:4317 over gRPC. */
-  readonly url: string;
-  readonly protocol: 'http' | 'grpc';
-  readonly own: Instance;
-  readonly version: string;
+/** The way to a collector. */
+export interface Transport {
+  /** Resolves to the reason if the spans are lost. It never rejects. */
+  send(spans: Uint8Array): Promise<string | undefined>;
+  close(): Promise<void>;
+}
+
+export interface ExporterOptions
+  extends Pick<CollectorSettings, 'delayMs' | 'batchMax' | 'queueMax'> {
+  readonly connect: () => Promise<Transport>;
   readonly clock: Clock;
   /** Called when spans begin to be lost, and when spans go out again; not in between. */
   readonly losing: (isLosing: boolean, why: string) => void;
 }
 
-/** Spans that may wait for the collector, including those under way; further ones are dropped and counted. */
-const exportQueueMax = 16_384;
-/** Spans in one request, and milliseconds until a smaller request goes out. Each request costs much more than a span. */
-const batchMax = 512;
-const delayMs = 1_000;
-/** Milliseconds that the collector may take for one request. */
-const requestMs = 5_000;
+/** A batch goes out at this size. Collectors refuse more than 4 MiB over gRPC. */
+const batchBytes = 1 << 20;
 /** Milliseconds that the last spans may take when the process ends. */
 const closeMs = 2_000;
 /** After this many milliseconds without a loss the collector counts as healthy again. */
 const calmMs = 5_000;
 
-/** The part of the SDK that is loaded only if spans are exported. */
-interface Sdk extends SpanSink {
-  shutdown(): Promise<void>;
-}
-
 /**
- * Exports spans to the collector. OpenTelemetry's SDK is loaded only by `begin`, since loading takes a tenth of a second of
- * CPU. Until then spans wait, within the same limit.
+ * Exports spans to the collector, in batches, one request at a time. OpenTelemetry's libraries are loaded only by `begin`, since
+ * loading takes a tenth of a second of CPU. Until then spans wait, within the same limit.
  */
 export class CollectorExporter implements SpanExporter {
   readonly #options: ExporterOptions;
-  /** Spans that wait until the SDK is loaded. */
-  readonly #waiting: Span[] = [];
-  #sdk: Sdk | undefined;
+  readonly #open = new SpanBatch();
+  readonly #waiting: { readonly count: number; readonly spans: Uint8Array }[] = [];
+  #transport: Transport | undefined;
   #loading: Promise<void> | undefined;
-  #taken = 0;
+  #sending: Promise<void> | undefined;
+  #cancelDelay: Cancel | undefined;
+  #isClosed = false;
+  #queued = 0;
   #exported = 0;
-  #failed = 0;
-  #refused = 0;
+  #dropped = 0;
   #isLosing = false;
   #lostAt = 0;
 
@@ -55,102 +50,74 @@ export class CollectorExporter implements SpanExporter {
   }
 
   begin(): Promise<void> {
-    this.#loading ??= loadSdk(this.#options, (count, failure) => this.#sent(count, failure)).then(
-      (sdk) => {
-        this.#sdk = sdk;
-        for (const span of this.#waiting.splice(0)) sdk.record(span);
-      },
-    );
+    this.#loading ??= this.#options.connect().then((transport) => {
+      this.#transport = transport;
+      this.#flush();
+    });
     return this.#loading;
   }
 
   record(span: Span): void {
-    if (this.#queued >= exportQueueMax) {
-      this.#refused += 1;
-      this.#lose(`${exportQueueMax} spans wait for the collector`);
+    const { queueMax, batchMax, delayMs, clock } = this.#options;
+    if (this.#isClosed) return;
+    if (this.#queued >= queueMax) {
+      this.#lose(1, `${queueMax} spans wait for the collector`);
       return;
     }
-    this.#taken += 1;
-    if (this.#sdk === undefined) this.#waiting.push(span);
-    else this.#sdk.record(span);
+    this.#queued += 1;
+    this.#open.add(span);
+    if (this.#open.count >= batchMax || this.#open.byteLength >= batchBytes) this.#flush();
+    else this.#cancelDelay ??= clock.after(delayMs, () => this.#flush());
   }
 
   get meter() {
-    const dropped = this.#failed + this.#refused;
-    return { exported: this.#exported, dropped, queued: this.#queued, limit: exportQueueMax };
+    const { queueMax: limit } = this.#options;
+    return { exported: this.#exported, dropped: this.#dropped, queued: this.#queued, limit };
   }
 
   async close(): Promise<void> {
-    await this.begin();
+    this.#isClosed = true;
+    this.#flush();
+    const sendAll = async (): Promise<void> => {
+      await this.begin();
+      await this.#sending;
+      await this.#transport?.close();
+    };
     // Spans that the collector doesn't take now are lost: the process ends.
-    await waitAtMost(this.#options.clock, closeMs, Promise.allSettled([this.#sdk?.shutdown()]));
+    await waitAtMost(this.#options.clock, closeMs, Promise.allSettled([sendAll()]));
   }
 
-  get #queued(): number {
-    return this.#taken - this.#exported - this.#failed;
+  #flush(): void {
+    this.#cancelDelay?.();
+    this.#cancelDelay = undefined;
+    const { count } = this.#open;
+    if (count > 0) this.#waiting.push({ count, spans: this.#open.take() });
+    if (this.#transport !== undefined && this.#waiting.length > 0)
+      this.#sending ??= this.#send(this.#transport);
   }
 
-  #sent(count: number, failure: string | undefined): void {
-    if (failure === undefined) {
-      this.#exported += count;
-      const isCalm = this.#options.clock.monotonic() - this.#lostAt >= calmMs;
-      if (this.#isLosing && isCalm) {
-        this.#isLosing = false;
-        this.#options.losing(false, '');
-      }
-    } else {
-      this.#failed += count;
-      this.#lose(failure);
+  async #send(transport: Transport): Promise<void> {
+    for (let next = this.#waiting.shift(); next !== undefined; next = this.#waiting.shift()) {
+      const failure = await transport.send(next.spans);
+      this.#queued -= next.count;
+      if (failure === undefined) this.#sent(next.count);
+      else this.#lose(next.count, failure);
     }
+    this.#sending = undefined;
+  }
+
+  #sent(count: number): void {
+    this.#exported += count;
+    if (!this.#isLosing || this.#options.clock.monotonic() - this.#lostAt < calmMs) return;
+    this.#isLosing = false;
+    this.#options.losing(false, '');
   }
 
   /** Reports the loss once; `#sent` reports when no span was lost for a while. */
-  #lose(why: string): void {
+  #lose(count: number, why: string): void {
+    this.#dropped += count;
     this.#lostAt = this.#options.clock.monotonic();
     if (!this.#isLosing) this.#options.losing(true, why);
     this.#isLosing = true;
   }
-}
-
-/** @param sent called after each request with the number of its spans, and the reason if they are lost */
-async function loadSdk(
-  options: ExporterOptions,
-  sent: (count: number, failure: string | undefined) => void,
-): Promise<Sdk> {
-  const { tracing } = await import('@opentelemetry/sdk-node');
-  const convert = await spanConverter(options.version);
-  const inner = await innerExporter(options);
-  const counting: tracing.SpanExporter = {
-    export: (spans, done) =>
-      inner.export(spans, (result) => {
-        const failure = result.error?.message ?? 'the collector refused';
-        sent(spans.length, result.code === 0 ? undefined : failure);
-        done(result);
-      }),
-    shutdown: () => inner.shutdown(),
-  };
-  const processor = new tracing.BatchSpanProcessor(counting, {
-    // The SDK's own limit is never reached: this exporter counts the lost spans itself.
-    maxQueueSize: 2 * exportQueueMax,
-    maxExportBatchSize: batchMax,
-    scheduledDelayMillis: delayMs,
-    exportTimeoutMillis: 2 * requestMs,
-  });
-  return {
-    record: (span) => processor.onEnd(convert(span, options.own)),
-    shutdown: () => processor.shutdown(),
-  };
-}
-
-async function innerExporter(options: ExporterOptions): Promise<tracing.SpanExporter> {
-  const { url, protocol } = options;
-  if (protocol === 'grpc') {
-    const { OTLPTraceExporter } = await import('@opentelemetry/exporter-trace-otlp-grpc');
-    bypassHttpProxy(url);
-    return new OTLPTraceExporter({ url, timeoutMillis: requestMs });
-  }
-  const { OTLPTraceExporter } = await import('@opentelemetry/exporter-trace-otlp-proto');
-  const path = new URL(url).pathname;
-  const traces = path === '/' ? new URL('/v1/traces', url).href : url;
-  return new OTLPTraceExporter({ url: traces, timeoutMillis: requestMs });
 }

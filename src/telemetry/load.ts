@@ -27,6 +27,18 @@ export function clientId({ address, user, certificate }: Client): string {
   return JSON.stringify([address, user, certificate]);
 }
 
+/** The longest prefix for which a key counts; '' if it has none. */
+export function prefixOf(key: Uint8Array): string {
+  const end = Math.min(key.length, prefixBytesMax);
+  let [found, length] = [0, 0];
+  for (let at = 1; at < end && found < levels; at += 1) {
+    if (key[at] !== slash && key[at] !== colon) continue;
+    found += 1;
+    length = at + 1;
+  }
+  return length === 0 ? '' : keyText(key.subarray(0, length));
+}
+
 export type Load = Omit<ProcessLoad, 'process'>;
 
 interface Slot {

@@ -1,10 +1,10 @@
 import type { tracing } from '@opentelemetry/sdk-node';
-import { type Instance, type Span, serviceNameOf } from './span.js';
+import { type Attributes, type Instance, type Span, serviceNameOf } from './span.js';
 
 type ReadableSpan = tracing.ReadableSpan;
 
 /** The process that recorded a span, as an OpenTelemetry resource. */
-function resourceOf(own: Instance, version: string) {
+export function resourceOf(own: Instance, version: string): Attributes {
   return {
     'service.name': serviceNameOf(own),
     'service.instance.id': own.instance,
@@ -14,7 +14,7 @@ function resourceOf(own: Instance, version: string) {
 }
 
 /** Loads the SDK. Returns a function that gives one of our spans the form of the SDK. @param version of this program */
-export async function spanConverter(
+async function spanConverter(
   version: string,
 ): Promise<(span: Span, own: Instance) => ReadableSpan> {
   const { resources } = await import('@opentelemetry/sdk-node');
@@ -38,8 +38,7 @@ export async function otlpJson(spans: readonly Span[], version: string): Promise
 }
 
 /**
- * Shows one of our spans to the SDK's processors and exporters. It is made when the span is over, without a tracer. Each
- * field is computed only when it is read, so that a waiting span stays small.
+ * Shows one of our spans to the SDK's serializer. It is made when the span is over, without a tracer.
  */
 class EndedSpan implements Omit<ReadableSpan, 'parentSpanContext'> {
   readonly resource: ReadableSpan['resource'];

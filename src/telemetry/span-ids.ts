@@ -6,7 +6,9 @@ import { contextOf, isSampled, parentIdOf, traceIdOf } from '../rpc/streams/trac
 
 /** 16 hexadecimal digits, computed from names that identify the span within its trace. */
 export function spanIdOf(traceId: string, ...names: readonly (string | number)[]): string {
-  return hash(`${traceId}/${names.join('/')}`, 0);
+  let text = traceId;
+  for (const name of names) text += `/${name}`;
+  return hash(text, 0);
 }
 
 /** The context of a span that a traced operation causes, named within it. */

@@ -57,6 +57,14 @@ function compare(a: string, b: string): number {
 const noAttributes: Attributes = {};
 const noLinks: readonly SpanLink[] = [];
 
+/**
+ * The name under which a span shows a revision. Only the write that made it uses the first name, so that a search finds one trace.
+ * Reads, and writes that changed no key, have only seen it.
+ */
+export function revisionAttribute(isMade: boolean): string {
+  return isMade ? 'keychaindb.revision' : 'keychaindb.seen_revision';
+}
+
 /** The attributes that show a node's place in the chain, the same for every span. */
 export function placeAttributes(place: {
   readonly epoch: number;

@@ -6,12 +6,13 @@ import {
   type RequestId,
 } from '../gen/keychaindb/v1/log.js';
 import type { Named } from '../model/operations/key-value.js';
-import { type LogRecord, writesOf } from '../model/operations/records.js';
-import { isSampled, parentIdOf, traceIdOf } from '../rpc/streams/trace-context.js';
+import { type LogRecord, revisionAfter, writesOf } from '../model/operations/records.js';
+import { parentIdOf, traceIdOf } from '../rpc/streams/trace-context.js';
 import {
   type Attributes,
   type Instance,
   placeAttributes,
+  revisionAttribute,
   type Span,
   type SpanFacts,
   SpanKind,
@@ -39,7 +40,7 @@ export function nodeInstance(node: string): Instance {
 }
 
 /** The trace of an entry: the caller's, or one computed from the entry's place in the log. */
-function traceOfEntry(entry: Envelope, options: WriteSpanOptions): string {
+export function traceOfEntry(entry: Envelope, options: WriteSpanOptions): string {
   const traceId = traceIdOf(entry.trace);
   if (traceId !== '') return traceId;
   const { generation, index } = entry;
@@ -69,7 +70,7 @@ export function writeSpans(
       kind: isHead ? SpanKind.SERVER : SpanKind.CONSUMER,
       startUs: arrived,
       endUs: hop.acknowledged || hop.committed || hop.acked || hop.synced || hop.appended,
-      attributes: isHead ? headAttributes(hop, entry, options) : hopAttributes(hop, entry, options),
+      attributes: hopAttributes(hop, entry, options, isHead),
       error: commitError(hop),
     }),
     ...partsOf(hop, arrived).map(([name, startUs, endUs, more]) => {
@@ -117,7 +118,7 @@ function partsOf(hop: HopRecord, arrived: number): readonly HopPart[] {
 }
 
 /** The group commit: a trace of its own, linked to the syncs of the writes that it carried. */
-function groupSpan(hop: HopRecord, entries: readonly Envelope[]): Span {
+function groupSpan(hop: HopRecord, entries: readonly Envelope[], options: WriteSpanOptions): Span {
   const { generation = 0, index = 0 } = hop.end ?? {};
   const traceId = traceIdNamed('group', hop.node, generation, index, hop.appended);
   return spanOf(nodeInstance(hop.node), {
@@ -133,48 +134,52 @@ function groupSpan(hop: HopRecord, entries: readonly Envelope[]): Span {
       'keychaindb.batch.size': sizeOf(hop),
     },
     links: entries.slice(0, linksMax).map((entry) => {
-      const traceId = traceIdOf(entry.trace);
+      const traceId = traceOfEntry(entry, options);
       return { traceId, spanId: partId(traceId, entry, hop.node, 'sync') };
     }),
   });
 }
 
-/** The spans of a block: of each entry that is to be recorded, and of the group commit. */
+/** The spans of a block: of the entries that are recorded, and of the group commit. */
 export function blockSpans(
   hop: HopRecord,
   entries: readonly Envelope[],
   options: WriteSpanOptions,
 ): readonly Span[] {
-  const sampled = entries.filter((entry) => isSampled(entry.trace));
-  const spans = sampled.flatMap((entry) => writeSpans(hop, entry, options));
-  return sampled.length > 0 && hop.synced > 0 ? [...spans, groupSpan(hop, sampled)] : spans;
+  const spans = entries.flatMap((entry) => writeSpans(hop, entry, options));
+  if (entries.length > 0 && hop.synced > 0) spans.push(groupSpan(hop, entries, options));
+  return spans;
 }
 
 function sizeOf(hop: HopRecord): number {
   return (hop.end?.index ?? hop.first) - hop.first + 1;
 }
 
-function hopAttributes(hop: HopRecord, entry: Envelope, options: WriteSpanOptions): Attributes {
-  return {
+function hopAttributes(
+  hop: HopRecord,
+  entry: Envelope,
+  options: WriteSpanOptions,
+  isHead: boolean,
+): Attributes {
+  const { record } = ChainRecord.decode(entry.payload);
+  const isMade = entry.revision === undefined || (record && revisionAfter(0, record)) !== 0;
+  // Named one by one: on Node 20 each property after a spread takes a microsecond.
+  const attributes: Record<string, Attributes[string]> = {
     'keychaindb.chain.id': options.chainId,
     'keychaindb.index': entry.index,
-    'keychaindb.revision': entry.revision ?? entry.index,
-    ...placeAttributes(hop),
+    'keychaindb.epoch': hop.epoch,
+    'keychaindb.position': hop.position,
+    'keychaindb.role': hop.role,
     'keychaindb.batch.size': sizeOf(hop),
   };
-}
-
-/** Attributes that are the same at every node are set only at the head. */
-function headAttributes(hop: HopRecord, entry: Envelope, options: WriteSpanOptions): Attributes {
-  const { record } = ChainRecord.decode(entry.payload);
-  return {
-    ...hopAttributes(hop, entry, options),
-    'db.system.name': 'keychaindb',
-    'db.operation.name': record?.$case ?? '',
-    'keychaindb.generation': entry.generation,
-    ...requestAttributes(entry.request),
-    ...(options.contentBytes > 0 && contentOf(record, options.contentBytes)),
-  };
+  attributes[revisionAttribute(isMade)] = entry.revision ?? entry.index;
+  if (!isHead) return attributes;
+  // These are the same at every node.
+  attributes['db.system.name'] = 'keychaindb';
+  attributes['db.operation.name'] = record?.$case ?? '';
+  attributes['keychaindb.generation'] = entry.generation;
+  const content = options.contentBytes > 0 && contentOf(record, options.contentBytes);
+  return Object.assign(attributes, requestAttributes(entry.request), content);
 }
 
 export function requestAttributes(request: RequestId | undefined): Attributes {

@@ -50,7 +50,7 @@ class Bench {
         meter: this.meter,
         own: { service: 'keychaindb-proxy', instance: 'proxy-1' },
         sink: { record: (span) => this.spans.push(span) },
-        ratio: 1,
+        sampler: { ratio: 1, followsCaller: true },
         slowMs: 500,
         contentBytes: 0,
         micros: (ms) => ms * 1_000,
@@ -142,7 +142,7 @@ t.test(
       [0.5, 0.5, false],
       [0, 0, false],
     ] as const) {
-      const bench = new Bench({ ratio });
+      const bench = new Bench({ sampler: { ratio, followsCaller: true } });
       bench.chance = chance;
       t.equal(isSampled(bench.receive(putOf('k', 'v')).trace), sampled, `${ratio} ${chance}`);
     }
@@ -150,6 +150,14 @@ t.test(
     t.equal(new Bench().receive(putOf('k', 'v'), quiet).trace, quiet, 'passed on as it came');
   },
 );
+
+t.test('a sampler that does not follow the caller decides by the trace id', async (t) => {
+  const bench = new Bench({ sampler: { ratio: 0.5, followsCaller: false } });
+  const passed = (id: string, isAsked: boolean): Uint8Array =>
+    bench.receive(putOf('k', 'v'), contextOf(id, spanId, isAsked)).trace;
+  t.ok(isSampled(passed('7'.repeat(32), false)));
+  t.same(passed('8'.repeat(32), true), contextOf('8'.repeat(32), spanId, false));
+});
 
 t.test('no two operations share an id', async (t) => {
   const bench = new Bench();
@@ -192,7 +200,7 @@ t.test('a slow write that was not sampled is kept in the trace that the nodes kn
     attributes: {},
   });
   const bench = new Bench({
-    ratio: 0,
+    sampler: { ratio: 0, followsCaller: true },
     keep: ({ seq }, trace) => {
       asked.push(`${seq} ${trace}`);
       return Promise.resolve([kept]);
@@ -229,7 +237,7 @@ t.test('when everything is slow a few say it, with the count of the others', asy
 });
 
 t.test('requests are counted by verb, status and reason, traced or not', async (t) => {
-  const bench = new Bench({ ratio: 0 });
+  const bench = new Bench({ sampler: { ratio: 0, followsCaller: true } });
   bench.receive(putOf('k', 'v'));
   bench.answer((id) => putResult(id));
   bench.receive(getOf('k'));

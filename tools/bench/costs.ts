@@ -96,7 +96,16 @@ async function tracing(settings: Settings): Promise<void> {
   atCleanup(() => collector.close());
   await once(collector, 'listening');
   const { port } = collector.address() as AddressInfo;
-  const flags = [`--otlp=http://127.0.0.1:${port}`, '--trace-ratio=0.01'];
+  const otlp = `--otlp=http://127.0.0.1:${port}`;
+  for await (const [load, rounds] of variant({ flags: [otlp] }, ['put:16', 'put:128'], settings)) {
+    print(
+      `CPU of ${load} with all traced, µs`,
+      'no tracing',
+      compare(rounds, 'cpuMicros'),
+      '≤ 1.3',
+    );
+  }
+  const flags = [otlp, '--trace-ratio=0.01'];
   for await (const [load, rounds] of variant({ flags }, ['get:128', 'put:128'], settings)) {
     print(`${load} with 1 % traced, /s`, 'no tracing', compare(rounds, 'perSecond'), '≥ 0.97');
   }

@@ -45,7 +45,9 @@ const namedExports: Plugin = {
     onLoad({ filter: /.*/, namespace }, async ({ path }) => {
       const { default: _, ...named } = (await import(path)) as Record<string, unknown>;
       const from = JSON.stringify(path);
-      const names = Object.keys(named).filter((name) => name !== 'module.exports');
+      const names = Object.keys(named).filter(
+        (name) => !['module.exports', '__esModule'].includes(name),
+      );
       return { contents: `export { ${names.join(', ')} } from ${from};`, resolveDir: root };
     });
   },

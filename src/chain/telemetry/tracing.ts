@@ -9,8 +9,10 @@ import type { Store } from '../../log/open-log.js';
 import { revisionIn } from '../../model/operations/lookup.js';
 import { isHead, type Name, processIn, roleOf, sameName, servingOf } from '../../model/view.js';
 import { contextOf, isSampled, parentIdOf, traceIdOf } from '../../rpc/streams/trace-context.js';
+import { isWithinRatio } from '../../telemetry/sampler.js';
 import {
   placeAttributes,
+  revisionAttribute,
   type Span,
   type SpanFacts,
   SpanKind,
@@ -23,6 +25,7 @@ import {
   blockSpans,
   nodeInstance,
   partId,
+  traceOfEntry,
   type WriteSpanOptions,
   writeSpans,
 } from '../../telemetry/write-spans.js';
@@ -40,6 +43,8 @@ import type { NodeMeter } from './meter.js';
 export interface NodeTelemetry {
   readonly meter: NodeMeter;
   readonly sink?: SpanSink;
+  /** The part of the head's own entries that is recorded, such as the expiry of a lease. */
+  readonly ratio?: number;
   /** Milliseconds since 1970 at which the monotonic clock was 0. */
   readonly originMs?: () => number;
   /** Bytes of keys and values that spans show. */
@@ -90,6 +95,14 @@ export class NodeTracing {
     return this.#telemetry.sink !== undefined;
   }
 
+  /** Is the entry's trace recorded? No proxy has sampled an entry of the head's own, so every node decides alike, by the trace id. */
+  records(entry: Envelope): boolean {
+    if (!this.isOn) return false;
+    if (entry.request !== undefined || entry.trace.byteLength > 0) return isSampled(entry.trace);
+    const { ratio = 0 } = this.#telemetry;
+    return ratio > 0 && isWithinRatio(traceOfEntry(entry, this.#options), ratio);
+  }
+
   /** Where this node stands in the active view. A spare may change its source within a view. */
   get place(): Place | undefined {
     const source = this.#state.up?.to.id;
@@ -130,16 +143,15 @@ export class NodeTracing {
   passed(slot: number, block: LogBlock | undefined, cut: boolean): void {
     this.#hops.measure(slot, this.#telemetry.meter);
     if (block === undefined || this.#closed) return;
-    const { entries } = block;
+    const entries = block.entries.filter((entry) => this.records(entry));
     this.#over.push({ hop: this.#record(slot, cut), entries });
     this.#cancel ??= this.#clock.after(gatherMs, () => this.#gather());
   }
 
   /** The context that goes to the watches with the changes of an entry. Undefined: the write is not recorded. */
   contextOf(entry: Envelope): Uint8Array | undefined {
-    const { trace } = entry;
-    if (!isSampled(trace) || !this.isOn) return undefined;
-    const traceId = traceIdOf(trace);
+    if (!this.records(entry)) return undefined;
+    const traceId = traceOfEntry(entry, this.#options);
     return contextOf(traceId, partId(traceId, entry, this.#state.self.id, 'watch'), true);
   }
 
@@ -148,7 +160,7 @@ export class NodeTracing {
     const endUs = this.#micros(this.#clock.monotonic());
     const slot = this.#hops.find(entry);
     const committed = slot === undefined ? 0 : this.#record(slot, false).committed;
-    const traceId = traceIdOf(entry.trace);
+    const traceId = traceOfEntry(entry, this.#options);
     this.#span({
       traceId,
       spanId: partId(traceId, entry, this.#state.self.id, 'watch'),
@@ -279,7 +291,7 @@ export class NodeTracing {
         ...(operation.isRead && {
           'db.system.name': 'keychaindb',
           'keychaindb.asked_tail': tailAt > 0,
-          'keychaindb.revision': result?.$case === 'error' ? 0 : revisionIn(result?.value),
+          [revisionAttribute(false)]: result?.$case === 'error' ? 0 : revisionIn(result?.value),
           'keychaindb.watermark': ledger.watermark.index,
         }),
         ...(this.#place && placeAttributes(this.#place)),

@@ -224,9 +224,8 @@ export const telemetryFlags = {
     parse: collector,
   },
   '--otlp-protocol <protocol>': {
-    help: 'Use this protocol with the collector.',
+    help: 'Use this protocol with the collector. The default is http, unless OTEL_EXPORTER_OTLP_PROTOCOL is set.',
     choices: ['http', 'grpc'],
-    default: 'http',
   },
   '--trace-ratio <part>': {
     help: 'Trace this fraction of the requests, from 0 to 1. With --otlp the default is 1.',

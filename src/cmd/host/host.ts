@@ -20,6 +20,8 @@ import { CollectorExporter } from '../../telemetry/exporter.js';
 import { RecentLoad } from '../../telemetry/load.js';
 import { startLog } from '../../telemetry/log.js';
 import { Metrics, type MetricTable } from '../../telemetry/metrics.js';
+import { tracingSettings } from '../../telemetry/otel-settings.js';
+import { connectToCollector } from '../../telemetry/otlp-transport.js';
 import { Traces } from '../../telemetry/traces.js';
 import { Traffic } from '../../telemetry/traffic.js';
 import { WallTime } from '../../telemetry/wall-time.js';
@@ -80,8 +82,7 @@ export function realHost(options: HostOptions): ProcessHost & { readonly network
     { name: 'unfetched_bytes', length: memory.responses.bytes, limit: memory.responses.limit },
   ]);
   const warn = (text: string): void => log.warn(text);
-  const isFirstProcess = options.server === undefined && (options.worker ?? 1) === 1;
-  if (isFirstProcess) for (const warning of flags.flagWarnings ?? []) warn(warning);
+  if (isFirstProcess(options)) for (const warning of flags.flagWarnings ?? []) warn(warning);
   const connections = new ConnectionLimit(descriptorsMax(), clock, warn);
   const certificates = [tls.clients, tls.processes].flatMap((each) => each?.certificates ?? []);
   const health = processHealth({ clock, connections, certificates });
@@ -124,6 +125,11 @@ export function realHost(options: HostOptions): ProcessHost & { readonly network
   };
 }
 
+/** Of the processes that one command starts, only this one warns about their common settings. */
+function isFirstProcess({ server, worker }: Pick<HostOptions, 'server' | 'worker'>): boolean {
+  return server === undefined && (worker ?? 1) === 1;
+}
+
 /** Milliseconds since 1970. It outlasts a host, because a repair may restart the server within its process. */
 let discardedAt = 0;
 
@@ -160,22 +166,21 @@ function startTelemetry({ role, flags, worker, server }: HostOptions): ProcessTe
   const log = startLog(own, flags.logLevel, () => {
     lostLines += 1;
   });
-  const { otlp, otlpProtocol, traceRatio, traceContent, slow } = flags;
-  const named = process.env['OTEL_SERVICE_NAME'];
+  const { traceContent, slow } = flags;
+  const { collector, sampler, warnings } = tracingSettings(flags, process.env);
+  if (isFirstProcess({ worker, server })) for (const warning of warnings) log.warn(warning);
+  const otlp = collector?.url;
   const exporter =
-    otlp === undefined
-      ? undefined
-      : new CollectorExporter({
-          url: otlp,
-          protocol: otlpProtocol,
-          own: named ? { service: named, instance } : own,
-          version: version(),
-          clock: systemClock,
-          losing: (isLosing, why) => {
-            if (isLosing) log.warn({ otlp, why }, 'spans are lost: the data path does not wait');
-            else log.info({ otlp }, 'the collector takes spans again');
-          },
-        });
+    collector &&
+    new CollectorExporter({
+      ...collector,
+      connect: () => connectToCollector(collector, own, version()),
+      clock: systemClock,
+      losing: (isLosing, why) => {
+        if (isLosing) log.warn({ otlp, why }, 'spans are lost: the data path does not wait');
+        else log.info({ otlp }, 'the collector takes spans again');
+      },
+    });
   let stopWatching: Cancel = () => undefined;
   const traces = new Traces(own, exporter);
   const metrics = Metrics.ofProcess({ service, instance: id }, version(), traces);
@@ -194,7 +199,7 @@ function startTelemetry({ role, flags, worker, server }: HostOptions): ProcessTe
     traffic: new Traffic(),
     load: new RecentLoad(),
     wall: new WallTime(systemClock, performance.timeOrigin),
-    ratio: traceRatio ?? (otlp === undefined ? 0 : 1),
+    sampler,
     slowMs: slow,
     contentBytes: traceContent,
     begin: () => {

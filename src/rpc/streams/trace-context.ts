@@ -9,6 +9,7 @@ import type { Random } from '../../base/random.js';
 export const contextBytes = 25;
 const traceIdBytes = 16;
 const sampledFlag = 1;
+const noSpanId = '0000000000000000';
 
 /** Is the operation to be recorded? The only check on the data path: an operation that isn't recorded costs nothing more. */
 export function isSampled(context: Uint8Array): boolean {
@@ -26,16 +27,13 @@ export function traceIdOf(context: Uint8Array): string {
 export function parentIdOf(context: Uint8Array): string {
   if (context.byteLength !== contextBytes) return '';
   const id = hex(context, traceIdBytes, contextBytes - 1);
-  return id === '0000000000000000' ? '' : id;
+  return id === noSpanId ? '' : id;
 }
 
 /** @param traceId 32 hexadecimal digits @param spanId 16 of them; '': no span caused it */
 export function contextOf(traceId: string, spanId: string, isToBeRecorded: boolean): Uint8Array {
-  const context = Buffer.alloc(contextBytes);
-  context.write(traceId, 0, 'hex');
-  context.write(spanId, traceIdBytes, 'hex');
-  context[contextBytes - 1] = isToBeRecorded ? sampledFlag : 0;
-  return context;
+  const flags = isToBeRecorded ? `0${sampledFlag}` : '00';
+  return Buffer.from(traceId + (spanId || noSpanId) + flags, 'hex');
 }
 
 /**

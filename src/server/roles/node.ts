@@ -317,6 +317,7 @@ export class NodeRole {
       telemetry: {
         meter: this.meter,
         sink: telemetry.traces,
+        ratio: telemetry.sampler.ratio,
         originMs: () => telemetry.wall.origin(),
         contentBytes: telemetry.contentBytes,
       },

@@ -395,13 +395,13 @@ function clientMeter({ clock, telemetry: { load, slowMs, log } }: Host): ClientM
 
 /** Traces and logs the operations of clients. */
 function operationTelemetry(
-  { own, log, audit, traces, ratio, slowMs, contentBytes, wall }: ProcessTelemetry,
+  { own, log, audit, traces, sampler, slowMs, contentBytes, wall }: ProcessTelemetry,
   meter: RequestMeter,
   clients: ClientMeter,
   peers: TelemetryPeers,
 ): ProxyTelemetry {
   return {
-    ...{ meter, clients, own, sink: traces, ratio, slowMs, contentBytes },
+    ...{ meter, clients, own, sink: traces, sampler, slowMs, contentBytes },
     micros: (ms) => wall.micros(ms),
     audit: new Audit(audit, contentBytes),
     keep: async (request, traceId) => {

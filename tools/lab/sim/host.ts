@@ -38,7 +38,7 @@ export interface SimHostOptions {
   readonly process: SimProcess;
   readonly network: SimNetwork;
   readonly directories: ProcessHost['directories'];
-  readonly spans: SpanSink;
+  readonly spans: SpanSink & { readonly isOn?: boolean };
   /** By default as large as in a real process. */
   readonly responses?: ResponseMemory | undefined;
   readonly observer: RoleObserver;
@@ -266,7 +266,7 @@ function telemetryOf({ process, spans, logged }: SimHostOptions): ProcessTelemet
     traces,
     metrics: Metrics.ofProcess(own, '', traces),
     wall,
-    ratio: 0,
+    sampler: { ratio: spans.isOn ? 1 : 0, followsCaller: true },
     slowMs: 500,
     contentBytes: 0,
     begin: () => undefined,

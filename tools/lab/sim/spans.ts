@@ -11,18 +11,18 @@ import type { Coverage } from './coverage.js';
 export class Spans implements SpanSink {
   /** The first span that made no sense. */
   failure: CheckFailure | undefined;
-  readonly #isOn: boolean;
+  readonly isOn: boolean;
   readonly #coverage: Coverage;
   #made = 0;
 
   constructor(isOn: boolean, coverage: Coverage) {
-    this.#isOn = isOn;
+    this.isOn = isOn;
     this.#coverage = coverage;
   }
 
   /** The context of a client's next operation. */
   context(): Uint8Array {
-    if (!this.#isOn) return new Uint8Array(0);
+    if (!this.isOn) return new Uint8Array(0);
     this.#made += 1;
     return contextOf(traceIdNamed('sim', this.#made), '', true);
   }

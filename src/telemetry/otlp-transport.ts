@@ -1,0 +1,80 @@
+import type { IOtlpExportDelegate } from '@opentelemetry/otlp-exporter-base';
+import { bypassHttpProxy } from '../base/http-proxy.js';
+import type { Transport } from './exporter.js';
+import type { CollectorSettings } from './otel-settings.js';
+import { resourceOf } from './otlp.js';
+import type { Attributes, Instance } from './span.js';
+import { exportRequest, SpanBatch } from './span-batch.js';
+
+/** Takes an encoded request. */
+type Delegate = IOtlpExportDelegate<Uint8Array>;
+
+/**
+ * Loads OpenTelemetry's libraries, which send the requests and retry them. They read the standard variables for headers, compression,
+ * certificates and the resource.
+ * @param version of this program
+ */
+export async function connectToCollector(
+  settings: CollectorSettings,
+  own: Instance,
+  version: string,
+): Promise<Transport> {
+  const { resources } = await import('@opentelemetry/sdk-node');
+  const named = resources.detectResources({ detectors: [resources.envDetector] }).attributes;
+  const resource = SpanBatch.resource({ ...resourceOf(own, version), ...(named as Attributes) });
+  let { fallbackUrl } = settings;
+  let delegate = await delegateOf(settings);
+  const send = async (request: Uint8Array): Promise<Error | undefined> => {
+    const error = await exported(delegate, request);
+    if (fallbackUrl === undefined || (error as { code?: unknown } | undefined)?.code !== 404)
+      return error;
+    const base = await delegateOf({ ...settings, url: fallbackUrl });
+    // Both paths may answer 404 while a gateway in front of the collector starts.
+    if ((await exported(base, request)) !== undefined) return error;
+    [delegate, fallbackUrl] = [base, undefined];
+    return undefined;
+  };
+  return {
+    send: (spans) =>
+      send(exportRequest(resource, version, spans)).then((error) => error?.message, String),
+    close: () => delegate.shutdown(),
+  };
+}
+
+function exported(delegate: Delegate, request: Uint8Array): Promise<Error | undefined> {
+  return new Promise((resolve) =>
+    delegate.export(request, ({ code, error }) =>
+      resolve(code === 0 ? undefined : (error ?? new Error('the collector refused'))),
+    ),
+  );
+}
+
+const serializer = {
+  serializeRequest: (request: Uint8Array) => request,
+  deserializeResponse: () => ({}),
+};
+/** The library's own metrics are off: /metrics counts the spans. */
+const uncounted = { name: 'span', countItems: () => 0 } as const;
+
+async function delegateOf({ url, protocol, requestMs }: CollectorSettings): Promise<Delegate> {
+  const given = { url, timeoutMillis: requestMs };
+  if (protocol === 'grpc') {
+    const grpc = await import('@opentelemetry/otlp-grpc-exporter-base');
+    bypassHttpProxy(url);
+    const options = grpc.convertLegacyOtlpGrpcOptions(given, 'TRACES');
+    const path = '/opentelemetry.proto.collector.trace.v1.TraceService/Export';
+    return grpc.createOtlpGrpcExportDelegate(
+      options,
+      serializer,
+      '',
+      uncounted,
+      undefined,
+      'TraceExportService',
+      path,
+    );
+  }
+  const http = await import('@opentelemetry/otlp-exporter-base/node-http');
+  const headers = { 'Content-Type': 'application/x-protobuf' };
+  const options = http.convertLegacyHttpOptions(given, 'TRACES', 'v1/traces', headers);
+  return http.createOtlpHttpExportDelegate(options, serializer, '', uncounted, undefined);
+}

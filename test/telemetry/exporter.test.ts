@@ -1,0 +1,128 @@
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import t from 'tap';
+import { systemClock } from '../../src/base/clock.js';
+import { CollectorExporter, type ExporterOptions } from '../../src/telemetry/exporter.js';
+import { type TracingFlags, tracingSettings } from '../../src/telemetry/otel-settings.js';
+import { connectToCollector } from '../../src/telemetry/otlp-transport.js';
+import { SpanKind, spanOf } from '../../src/telemetry/span.js';
+import { startCollector } from './collector.js';
+
+const own = { service: 'keychaindb-server', instance: 's1', server: 's1' };
+const ids = { traceId: '0af7651916cd43dd8448eb211c80319c', spanId: 'b7ad6b7169203331' };
+const plain = spanOf(own, { ...ids, name: 'plain', startUs: 1, endUs: 2 });
+
+function exporterOf(flags: TracingFlags, more: Partial<ExporterOptions> = {}): CollectorExporter {
+  const { collector } = tracingSettings(flags, { OTEL_EXPORTER_OTLP_TIMEOUT: '60000' });
+  if (collector === undefined) throw new Error('tracing is off');
+  const connect = () => connectToCollector(collector, own, '1.2.3');
+  return new CollectorExporter({
+    ...collector,
+    connect,
+    clock: systemClock,
+    losing: () => undefined,
+    ...more,
+  });
+}
+
+for (const otlpProtocol of ['http', 'grpc'] as const) {
+  t.test(`over ${otlpProtocol}, a collector reads each field of a span as it was`, async (t) => {
+    const collector = await startCollector();
+    t.teardown(() => collector.close());
+    const otlp = otlpProtocol === 'http' ? collector.httpUrl : collector.grpcUrl;
+    const exporter = exporterOf({ otlp, otlpProtocol });
+    t.teardown(() => exporter.close());
+    // The lengths lie around the sizes at which a length needs another byte.
+    const texts = [0, 125, 126, 127, 128, 16_383, 16_384, 70_000].map((length) => [
+      `of ${length}`,
+      'x'.repeat(length),
+    ]);
+    const attributes = {
+      ...Object.fromEntries(texts),
+      ü: 'é😀'.repeat(40),
+      zero: 0,
+      large: 2 ** 53 - 1,
+      half: 0.5,
+      below: -7,
+      yes: true,
+      no: false,
+    };
+    const rest = {
+      ...ids,
+      parentId: 'ffeeddccbbaa0099',
+      name: 'all',
+      attributes,
+      links: [ids],
+      error: 'lost',
+    };
+    exporter.record(
+      spanOf(own, {
+        ...rest,
+        kind: SpanKind.CONSUMER,
+        startUs: 1_800_000_000_123_456 + 1 / 4,
+        endUs: 2 ** 51 - 0.5,
+      }),
+    );
+    exporter.record(plain);
+    await exporter.begin();
+    await collector.until((spans) => spans.length === 2, 60_000);
+    t.strictSame(collector.spans[0], {
+      ...rest,
+      kind: 'CONSUMER',
+      service: 'keychaindb-s1',
+      instance: 's1',
+      scope: 'keychaindb',
+      startNs: 1_800_000_000_123_456_250n,
+      endNs: 2n ** 51n * 1_000n - 500n,
+    });
+    t.match(collector.spans[1], { name: 'plain', parentId: /^$/, error: /^$/, startNs: 1_000n });
+  });
+}
+
+t.test('a path that answers 404 is taken as the base of /v1/traces', async (t) => {
+  const paths: (string | undefined)[] = [];
+  const third = new EventTarget();
+  const server = createServer((request, response) => {
+    response.writeHead(request.url === '/otlp' ? 404 : 200).end();
+    if (paths.push(request.url) === 3) third.dispatchEvent(new Event('came'));
+  }).listen(0, '127.0.0.1');
+  t.teardown(() => server.close().closeAllConnections());
+  await once(server, 'listening');
+  const otlp = `http://127.0.0.1:${(server.address() as AddressInfo).port}/otlp`;
+  const exporter = exporterOf({ otlp }, { batchMax: 1 });
+  exporter.record(plain);
+  exporter.record(plain);
+  await Promise.all([once(third, 'came'), exporter.begin()]);
+  await exporter.close();
+  t.same(paths, ['/otlp', '/otlp/v1/traces', '/otlp/v1/traces']);
+  t.equal(exporter.meter.dropped, 0);
+});
+
+t.test(
+  'while the collector hangs the queue stays bounded, and the loss is reported once',
+  async (t) => {
+    const answers: ((failure: string | undefined) => void)[] = [];
+    const reports: string[] = [];
+    const send = () => new Promise<string | undefined>((answer) => answers.push(answer));
+    const exporter = exporterOf(
+      { otlp: 'http://127.0.0.1' },
+      {
+        batchMax: 2,
+        queueMax: 4,
+        connect: async () => ({ send, close: async () => undefined }),
+        losing: (_, why) => reports.push(why),
+      },
+    );
+    await exporter.begin();
+    for (let n = 0; n < 7; n += 1) exporter.record(plain);
+    t.same(exporter.meter, { exported: 0, dropped: 3, queued: 4, limit: 4 });
+    t.equal(answers.length, 1, 'one request at a time');
+    for (const failure of ['refused', undefined]) {
+      answers.shift()?.(failure);
+      await new Promise(setImmediate);
+    }
+    t.same(exporter.meter, { exported: 2, dropped: 5, queued: 0, limit: 4 });
+    t.same(reports, ['4 spans wait for the collector']);
+  },
+);
