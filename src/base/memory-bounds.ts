@@ -34,6 +34,11 @@ export function heapBudgetBytes(limitBytes: number): number {
   return Math.floor(Math.max(64 * MiB, 0.7 * (limitBytes - memoryBytesMin)));
 }
 
+/** The most that the pages of the index may take, with all history. */
+export function indexBytesMax(limitBytes: number): number {
+  return Math.floor(Math.max(limitBytes / 4, 0.6 * (limitBytes - memoryBytesMin)));
+}
+
 /** The part of the limit that is resident, from which on the value cache shrinks, and from which on costly requests wait. */
 export const cacheShrinksShare = 0.75;
 export const requestsWaitShare = 0.85;

@@ -137,8 +137,8 @@ export interface NodeOptions {
   readonly authors?: boolean | undefined;
   /** Limit of the value cache, in bytes; 0: no value is kept in memory. */
   readonly objectCacheBytes?: number;
-  /** Keys in a leaf of the index; the simulator takes few. */
-  readonly indexLeafKeys?: number;
+  /** Size of a page of the index; the simulator takes small ones. */
+  readonly indexPageBytes?: number;
   /** How long the log may grow, and how slowly the node shortens it. */
   readonly compaction?: Partial<CompactionOptions>;
   readonly telemetry?: NodeTelemetry;
@@ -161,7 +161,7 @@ export interface Removal {
 export async function startNode(options: NodeOptions): Promise<NodeHandle> {
   const { objectCacheBytes: cacheBytes = objectCacheBytesDefault } = options;
   const remembered = await remember(options);
-  const versions = new VersionStore(options, { cacheBytes, leafKeys: options.indexLeafKeys });
+  const versions = new VersionStore(options, { cacheBytes, pageBytes: options.indexPageBytes });
   const damage = await versions.open(remembered.ledger?.watermark.index ?? 0);
   const node = new NodeHandle(options, remembered, versions);
   if (damage !== undefined) node.damaged(damage);
@@ -436,7 +436,7 @@ export class NodeHandle {
     if (needsProbes(this.state)) this.#vitals.probe();
     this.#changes.look(now);
     if (records.damage !== undefined && !isDamaged(this.state)) this.damaged(records.damage);
-    const { bytes, pastVersions, live } = this.versions.index;
+    const { bytes, pastVersions, live, memoryBytes: indexBytes } = this.versions.index;
     const dataBytes = this.state.transferred?.bytes ?? bytes;
     const health = this.#options.health?.();
     const isHeapFull =
@@ -447,6 +447,7 @@ export class NodeHandle {
       dataBytes,
       pastVersions,
       keys: live.keys,
+      indexBytes,
       isHeapFull,
       memoryBytes,
     };

@@ -2,9 +2,7 @@ import { combineLatest } from 'rxjs';
 import { addressOf, dialedHere, isWildcard } from '../base/address.js';
 import { KeychainError } from '../base/errors.js';
 import { exitCodes } from '../base/exit-codes.js';
-import { memoryLimitBytes } from '../base/process-usage.js';
 import { comparePaceDefault } from '../chain/protocol/comparison.js';
-import { indexBytesOfVersion, offHeapBytesOfKey } from '../chain/store/limits.js';
 import { checkRestore } from '../copy/backup/restore-mark.js';
 import type { OperationLimits } from '../model/operations/limits.js';
 import type { ProtocolVersion } from '../rpc/streams/protocol-version.js';
@@ -20,7 +18,7 @@ import type { ClientWorkers, ProcessHost, WorkersPlan } from '../server/host.js'
 import { type RunningServer, startServer } from '../server/roles/server.js';
 import type { FlagsOf } from './flags/command.js';
 import type { CoordinatorFlags, NodeFlags, ProxyFlags, ServerFlags } from './flags/role-flags.js';
-import { type limitFlags, quarterOfMemory, timingOf } from './flags/role-flags.js';
+import { type limitFlags, timingOf } from './flags/role-flags.js';
 import { checkOpenAddress } from './flags/tls-flags.js';
 import { archiveOf, beforeFoundingOf } from './host/archive.js';
 import { directories, warnIfReadable } from './host/directories.js';
@@ -226,9 +224,6 @@ function nodeOf(flags: Omit<NodeFlags, 'coordinators'>): NodeConfig {
   const bounds = {
     bytesMax: flags.logBytesMax,
     entriesMax: flags.logEntriesMax,
-    memoryBytes: memoryLimitBytes(),
-    versionsMax: Math.floor(quarterOfMemory() / indexBytesOfVersion),
-    keysMax: Math.floor(quarterOfMemory() / offHeapBytesOfKey),
     ...(historyAge !== undefined && { historyAgeMs: historyAge }),
     ...(quotaBytes > 0 && { quotaBytes }),
   };

@@ -64,7 +64,7 @@ export interface NodeConfig
     | 'tokenTtlMs'
     | 'authors'
     | 'sessionSilenceMs'
-    | 'indexLeafKeys'
+    | 'indexPageBytes'
   > {
   readonly dataDir: string;
   readonly zone?: string | undefined;

@@ -3,6 +3,7 @@ import t from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
 import { commitThrough, emptyLedger, stageBlock } from '../../src/chain/ledger/fold.js';
 import { CommitChanges } from '../../src/chain/store/node-log.js';
+import type { Figures } from '../../src/chain/store/version-figures.js';
 import { versionRecordsOf } from '../../src/chain/store/version-record.js';
 import { type Purpose, VersionStore } from '../../src/chain/store/version-store.js';
 import { ChainRecord, Envelope } from '../../src/gen/keychaindb/v1/log.js';
@@ -54,7 +55,7 @@ async function storeWith(letters: string, { replacesCutEntries = false } = {}) {
   /** Checks the values, and counts the calls to the keyspace and to the files. */
   const costOf = async (names: string, purpose: Purpose = 'key') => {
     for (const reset of [gets, reads]) reset();
-    const located = [...names].map((name) => [name, versions.index.newest(name)] as const);
+    const located = [...names].map((name) => [name, versions.index.find(name) as Figures] as const);
     const objects = await versions.objects(located, purpose);
     const texts = objects.map(({ value }) => Buffer.from(value).toString());
     deepEqual(texts, [...names].map(textOf));
@@ -95,9 +96,9 @@ t.test('the first read of a moved value learns its new address', async (t) => {
 t.test('a wrong address gives no wrong value, and is no damage', async (t) => {
   const { records, versions, costOf } = await storeWith('abc');
   const { index } = versions;
-  const ofB = index.rows.address(index.newest('b'));
+  const ofB = index.find('b')?.address ?? 0;
   for (const address of [ofB, ofB + 5_000]) {
-    index.rows.setAddress(index.newest('a'), address);
+    index.update('a', 1, (version) => Object.assign(version, { address }));
     t.same(await costOf('a'), { gets: 1, reads: 2 });
   }
   t.equal(records.damage, undefined);

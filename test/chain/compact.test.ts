@@ -99,11 +99,12 @@ t.test('R27: revisions leap above a number that clients know, once', async (t) =
 
 t.test('the head gives up history when its versions take too much memory', async (t) => {
   const c = new PureCluster();
-  c.bounds = { ...logBoundsDefault, versionsMax: 1_000 };
   c.serve({ ...view(1, 'a b'), records: 1 });
   for (let count = 0; count < 8; count += 1) c.put('a', 'x', 'v');
   const oldestAt = (pastVersions: number): unknown => {
-    const space = { disk: undefined, dataBytes: 0, pastVersions };
+    // A fifth of the index's 32 MiB holds 1,000 such versions.
+    const index = { pastVersions, indexBytes: 6_710 * pastVersions, memoryBytes: 128 << 20 };
+    const space = { disk: undefined, dataBytes: 0, ...index };
     // The head acts on a reading at its next tick.
     for (const _ of [1, 2]) c.give('a', { type: 'Ticked', now: c.now, wall: c.wall, space });
     c.run();

@@ -1,11 +1,10 @@
-import { isDeepStrictEqual } from 'node:util';
 import t from 'tap';
 import { fromMapKey, noBytes, toMapKey } from '../../src/base/bytes.js';
 import { commitThrough, emptyLedger, stageBlock } from '../../src/chain/ledger/fold.js';
-import { KeyIndex } from '../../src/chain/store/key-index.js';
 import { CommitChanges } from '../../src/chain/store/node-log.js';
 import { savedIndexKey } from '../../src/chain/store/saved-index.js';
 import { DecisionState, StoredState } from '../../src/chain/store/stored-state.js';
+import type { Figures } from '../../src/chain/store/version-figures.js';
 import {
   objectIn,
   objectRecordOf,
@@ -34,7 +33,7 @@ import { refusal } from '../support/refusal.js';
 async function openStore(cacheBytes: number) {
   const engine = new MemoryEngine();
   const { log, records } = await openLog({ engine, fatal: (error) => t.fail(String(error)) });
-  const versions = new VersionStore({ log, records }, { cacheBytes, leafKeys: 3 });
+  const versions = new VersionStore({ log, records }, { cacheBytes, pageBytes: 64 });
   const changes = new CommitChanges(records, versions);
   const ledger = emptyLedger();
   /** By log index. Each entry changes a key, so its revision is one more. */
@@ -174,7 +173,7 @@ for (const cacheBytes of [0, 1_500, 12_000, 1 << 20]) {
   );
 }
 
-/** Saves the index with one version in each chunk. @param between runs after each chunk */
+/** Saves the index with one page in each chunk. @param between runs after each chunk */
 async function save({ versions, ledger }: Store, between = async (): Promise<void> => undefined) {
   const goesOn = () => between().then(() => true);
   const { watermark, committedRevision: revision } = ledger;
@@ -198,11 +197,7 @@ async function savedStore(): Promise<Store> {
 t.test('a start reads only the records after the saved index', async (t) => {
   const { engine, versions } = await savedStore();
   const described = ({ index } = versions) =>
-    [...index.versionsThrough(7)].map(([name, row]) => [
-      name,
-      index.rows.describe(row),
-      index.rows.bytes.of(row),
-    ]);
+    ['a', 'b', 'c'].flatMap((name) => [...index.history(name)]);
   const before = described();
   engine.flipByte(versionKey(1, Buffer.from('a'), false), 1);
   t.equal(await versions.open(7), undefined);
@@ -215,15 +210,15 @@ t.test('a start reads only the records after the saved index', async (t) => {
 
 t.test('a start reads all records if the saved index is damaged', async (t) => {
   const harms: Record<string, (engine: MemoryEngine) => void> = {
-    'a lost chunk': (engine) => engine.lose(indexChunkKey(4, 1)),
-    'a changed chunk': (engine) => engine.flipByte(indexChunkKey(4, 1), 1),
+    'a lost chunk': (engine) => engine.lose(indexChunkKey(4, 0)),
+    'a changed chunk': (engine) => engine.flipByte(indexChunkKey(4, 0), 1),
     'a changed name': (engine) => engine.flipByte(savedIndexKey, 1),
   };
   for (const [what, harm] of Object.entries(harms)) {
     const { engine, versions } = await savedStore();
     harm(engine);
     t.equal(await versions.open(7), undefined, what);
-    t.same([versions.index.rows.size, versions.unsaved], [7, 7], what);
+    t.same([versions.index.versions, versions.unsaved], [7, 7], what);
   }
 });
 
@@ -242,7 +237,7 @@ t.test('a saved index outlasts the sweeps before its entry', async (t) => {
   const { log, versions } = store;
   await save(store);
   const entries = ({ index } = versions) =>
-    [...index.versionsThrough(7)].map(([, row]) => index.rows.entry.of(row));
+    ['a', 'b', 'c'].flatMap((name) => [...index.history(name)].map(({ entry }) => entry).reverse());
   log.drop({ generation: 1, index: 5 });
   await versions.sweep(5).next();
   await versions.open(7);
@@ -283,7 +278,7 @@ t.test('a save replaces the chunks of an interrupted one', async (t) => {
   for await (const _ of versions.sweep(4));
   await save(store);
   await versions.open(7);
-  t.same([versions.savedThrough, versions.index.rows.size], [7, 5]);
+  t.same([versions.savedThrough, versions.index.versions], [7, 5]);
 });
 
 t.test('a saved index is deleted, and counts no more, when the log begins after it', async (t) => {
@@ -296,7 +291,7 @@ t.test('a saved index is deleted, and counts no more, when the log begins after 
   await log.settled();
   t.equal(versionCount(), 2, 'the deletion of the range is swept, too');
   await versions.open(7);
-  t.equal(versions.index.rows.size, 2);
+  t.equal(versions.index.versions, 2);
   t.ok((await versions.deleteOldCopies(async () => true)) > 0);
   for await (const [key] of records.scan(indexPrefix)) t.fail(`chunk ${toMapKey(key)} is left`);
 });
@@ -390,20 +385,18 @@ t.test('a start in the middle of a sweep brings no deleted key back', async (t) 
 
 t.test('a value that comes from the disk late is not cached for another version', async (t) => {
   const store = await openStore(1 << 20);
-  for (const text of ['old', 'new']) store.stage('a', text);
+  for (const text of ['one', 'two', 'six']) store.stage('a', text);
   await store.commit();
   const { versions } = store;
+  await save(store);
+  await versions.open(3);
   const { index } = versions;
-  const row = index.find('a', 2);
-  index.rows.cached.set(row, 0);
-  const loading = versions.object('a', row);
+  await versions.object('a', index.find('a', 3) as Figures);
+  const loading = versions.object('a', index.find('a', 2) as Figures);
   for (const _ of index.prune(2));
-  const version = { createRevision: 2, version: 3, replaced: undefined, revision: 4, index: 3 };
-  versions.commit(Buffer.from('b'), { ...version, value: Buffer.from('bbb') });
-  t.equal(index.newest('b'), row, 'the row is used again');
-  index.rows.cached.set(row, 0);
-  await loading;
-  t.equal(versions.cachedObject(row), undefined);
+  t.equal(toMapKey((await loading).value), 'one');
+  const cached = [...index.history('a')].map((each) => versions.cachedObject(each)?.value);
+  t.same(cached, [undefined, Buffer.from('two')]);
 });
 
 t.test('a cached value is a copy: the cache moves its bytes', async (t) => {
@@ -435,27 +428,6 @@ t.test('R22: a decision does not use a loaded value that a commit has replaced',
     await keys.load();
     t.equal(toMapKey(keys.find('a', true)?.value ?? noBytes), text);
   }
-});
-
-t.test('R27: the index keeps numbers above 32 bits, in every chunk of its rows', async (t) => {
-  const index = new KeyIndex();
-  const written = Array.from({ length: 10_000 }, (_, i) => {
-    const large = 2 ** 40 + 4 * i;
-    const lease = String(2n ** 63n + BigInt(i));
-    return {
-      revision: large,
-      index: large + 1,
-      createRevision: large + 2,
-      version: large + 3,
-      lease,
-    };
-  });
-  for (const [i, version] of written.entries()) index.add(`k${i}`, version, 20 + i, i);
-  const wrong = written.findIndex(({ revision: modRevision, ...rest }, i) => {
-    const found = index.rows.describe(index.find(`k${i}`, modRevision));
-    return !isDeepStrictEqual(found, { ...rest, modRevision, value: noBytes, valueBytes: i });
-  });
-  t.equal(wrong, -1);
 });
 
 t.test('a key of 0.1.0 names no entry, and gets that of its revision', async (t) => {

@@ -3,6 +3,7 @@ import t from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
 import { commitThrough, emptyLedger, stageBlock } from '../../src/chain/ledger/fold.js';
 import { CommitChanges } from '../../src/chain/store/node-log.js';
+import type { Figures } from '../../src/chain/store/version-figures.js';
 import {
   encodeVersion,
   uncopiedValueBytesMin,
@@ -84,8 +85,12 @@ t.test('a commit puts the whole record of a long value into the cache', async (t
   stageBlock(ledger, block);
   commitThrough(ledger, block.end, new CommitChanges(records, versions));
   for (const [at, put] of puts.entries()) {
-    const row = versions.index.newest(put.key.toString());
-    t.ok(encodeVersion(put.key, at + 2, put).equals(versions.cachedRecord(row) ?? noBytes));
-    t.ok(put.value.equals(versions.cachedObject(row)?.value ?? noBytes));
+    const version = versions.index.find(put.key.toString()) as Figures;
+    t.ok(
+      encodeVersion(put.key, at + 2, put).equals(
+        versions.cachedRecord(version.ticket, 0, version.bytes) ?? noBytes,
+      ),
+    );
+    t.ok(put.value.equals(versions.cachedObject(version)?.value ?? noBytes));
   }
 });

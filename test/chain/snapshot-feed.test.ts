@@ -5,6 +5,7 @@ import { chunkOf, recordBase } from '../../src/chain/store/base.js';
 import { bulkChunksMin, bulkProgressMs, Installer } from '../../src/chain/store/install.js';
 import { readProgress } from '../../src/chain/store/kept-part.js';
 import { pagesOfState, StoredState } from '../../src/chain/store/stored-state.js';
+import type { Figures } from '../../src/chain/store/version-figures.js';
 import { encodeVersion, objectIn, putObject } from '../../src/chain/store/version-record.js';
 import { VersionStore } from '../../src/chain/store/version-store.js';
 import type { Forwarder } from '../../src/chain/streams/forwarder.js';
@@ -183,15 +184,12 @@ t.test(
   },
 );
 
-t.test('keys are counted in slices, and each key is looked up once', async (t) => {
+t.test('keys are counted in slices', async (t) => {
   const store = await sender();
   const { index } = store.versions;
-  const { find, scan } = index;
-  const calls = { finds: 0, scans: 0 };
-  index.find = (...args) => ++calls.finds && find.apply(index, args);
-  index.scan = (...args) => ++calls.scans && scan.apply(index, args);
+  const scans = t.capture(index, 'scan', index.scan);
   t.equal((await snapshotOf(store, 2)).base.objects, 3);
-  t.same(calls, { finds: 5, scans: 4 });
+  t.equal(scans().length, 4);
 });
 
 t.test('the sender holds the records of one scan at a time', async (t) => {
@@ -266,7 +264,7 @@ t.test('a sweep deletes no record that a read is loading', async (t) => {
   const { records, versions } = await sender();
   const { getVersions } = records;
   records.getVersions = (...args) => turns().then(() => getVersions.apply(records, args));
-  const loading = versions.object('b', versions.index.find('b', 2));
+  const loading = versions.object('b', versions.index.find('b', 2) as Figures);
   for await (const _ of versions.sweep(8));
   t.equal(Buffer.from((await loading).value).toString(), 'b2');
   t.equal(await records.get(written('b', 2).key), undefined);

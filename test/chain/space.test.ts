@@ -56,37 +56,32 @@ t.test('a head with a full heap refuses writes that add data', async (t) => {
   t.equal(c.writeOf(c.write('a', { $case: 'delete', value: deletion })), 'committed 3');
 });
 
-t.test('a head refuses growth when the rows of its keys fill their memory', async (t) => {
+t.test('a head refuses growth when its keys fill four fifths of the index', async (t) => {
   const c = chain();
   const { state } = c.node('a');
-  Object.assign(state, { bounds: { ...state.bounds, keysMax: 10 } });
-  const outcomes = [9, 10].map((keys) => {
-    c.give('a', {
-      type: 'Ticked',
-      now: c.now,
-      wall: c.wall,
-      space: { disk: undefined, dataBytes: 0, keys },
-    });
+  const outcomes = [24, 25].map((keys) => {
+    const index = { keys, indexBytes: keys * mebibyte, memoryBytes: 128 * mebibyte };
+    const space = { disk: undefined, dataBytes: 0, ...index };
+    c.give('a', { type: 'Ticked', now: c.now, wall: c.wall, space });
     return put(c);
   });
   t.same(outcomes, ['committed 2', 'DISK_FULL']);
-  t.match(spaceReport(state).noSpace, 'the memory limit of a allows 10 keys');
+  t.match(spaceReport(state).noSpace, 'the memory limit of a allows 25 keys');
 });
 
 t.test('the bounds of the index follow a change of the memory limit', async (t) => {
   const c = chain();
   const { state } = c.node('a');
-  const bounds = { ...state.bounds, keysMax: 10, versionsMax: 10, memoryBytes: 1_000 };
-  Object.assign(state, { bounds });
-  const outcomes = [1_000, 2_000, 500].map((memoryBytes) => {
-    const space = { disk: undefined, dataBytes: 0, keys: 5, pastVersions: 2, memoryBytes };
+  const outcomes = [628, 1_128, 378].map((mebibytes) => {
+    const index = { keys: 144, pastVersions: 6, indexBytes: 150 * mebibyte };
+    const space = { disk: undefined, dataBytes: 0, ...index, memoryBytes: mebibytes * mebibyte };
     c.give('a', { type: 'Ticked', now: c.now, wall: c.wall, space });
     return [fillOf(state), put(c)];
   });
   t.same(outcomes, [
-    [0.2, 'committed 2'],
-    [0.1, 'committed 3'],
-    [0.4, 'DISK_FULL'],
+    [0.1, 'committed 2'],
+    [0.05, 'committed 3'],
+    [0.2, 'DISK_FULL'],
   ]);
 });
 

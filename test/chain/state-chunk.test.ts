@@ -83,9 +83,9 @@ class Store {
   anObject(): Uint8Array {
     const { index } = this.versions;
     const names = Array.from({ length: 12 }, (_, i) => `key-${i}`);
-    const name = names.find((each) => index.rows.exists(index.newest(each)));
+    const name = names.find((each) => index.find(each) !== undefined);
     if (name === undefined) throw new Error('there is none');
-    return versionKey(index.rows.entry.of(index.newest(name)), Buffer.from(name), false);
+    return versionKey(index.find(name)?.entry ?? 0, Buffer.from(name), false);
   }
 
   read(from = objectPrefix, records = 1_000, to = stateEnd): Promise<StateChunk> {

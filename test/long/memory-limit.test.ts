@@ -39,7 +39,7 @@ t.test('a server refuses new keys before they outgrow its memory', options, asyn
   );
   t.match(refusal, {
     reason: 'DISK_FULL',
-    message: /heap of s1 is nearly full \(its memory limit/,
+    message: /the memory limit of s1 allows \d+ keys/,
   });
   const { revision } = await client.txn({ success: [{ deleteRange: { prefix: 'key/' } }] });
   await client.compact(revision);

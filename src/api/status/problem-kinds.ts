@@ -122,7 +122,7 @@ const rows = {
   'no-space': {
     severity: 'unhealthy',
     alert: 'NoSpace',
-    meaning: 'Writes are refused, because a disk, the quota or the heap is full.',
+    meaning: 'Writes are refused, because a disk, the quota, the index or the heap is full.',
   },
   'store-damaged': {
     severity: 'unhealthy',

@@ -19,7 +19,7 @@ const lowBytesMax = 2 * 2 ** 30;
 export function spaceProblems(situation: Situation): readonly Problem[] {
   const noSpace = noSpaceOf(situation.chain);
   const enlarge = isHeapFull(situation)
-    ? 'restart the servers, one at a time, with a larger heap'
+    ? 'restart the servers, one at a time, with more memory or a larger heap'
     : 'make room on the disks, enlarge them, or raise --quota-bytes';
   const steps = [
     step(enlarge),

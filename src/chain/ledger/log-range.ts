@@ -7,12 +7,6 @@ export interface LogBounds {
   /** Bytes of blocks. */
   readonly bytesMax: number;
   readonly entriesMax: number;
-  /** Versions in the index that the newest state does not show; absent: any number. */
-  readonly versionsMax?: number;
-  /** Keys of the newest state, from which on the head refuses growth; absent: any number. */
-  readonly keysMax?: number;
-  /** The memory limit for which `versionsMax` and `keysMax` hold. They follow a change of it. */
-  readonly memoryBytes?: number;
   /** Milliseconds after which the head compacts a state; absent: when the log is full. */
   readonly historyAgeMs?: number;
   /** Bytes of all kept versions at which the head refuses more (R31); absent: no quota. */

@@ -1,3 +1,4 @@
+import { indexBytesMax } from '../../base/memory-bounds.js';
 import { MemberState, type NodeVitals, NoSpaceCause } from '../../gen/keychaindb/v1/coordinator.js';
 import { type LogRecord, writesOf } from '../../model/operations/records.js';
 import { countsIn, isHead, isShort, memberOf, processIn } from '../../model/view.js';
@@ -167,11 +168,15 @@ export function spaceReport({ space, bounds }: NodeState): SpaceReport {
   };
 }
 
-/** A bound of the index under the present memory limit. */
-export function indexBound({ bounds, space }: NodeState, name: 'keysMax' | 'versionsMax'): number {
-  const { memoryBytes: atStart } = bounds;
-  const { memoryBytes: present } = space.reading;
-  return Math.floor((bounds[name] ?? Infinity) * (atStart && present ? present / atStart : 1));
+/** The shares of the index's memory: for the keys of the newest state, and for past versions. */
+const indexShares = { keysMax: 0.8, versionsMax: 0.2 } as const;
+
+/** How many keys, or past versions, fit into their share of the index, if they take as much memory as the present ones. */
+export function indexBound({ space }: NodeState, name: keyof typeof indexShares): number {
+  const { keys = 0, pastVersions = 0, indexBytes = 0, memoryBytes } = space.reading;
+  if (memoryBytes === undefined || indexBytes === 0) return Infinity;
+  const bytesOfVersion = indexBytes / (keys + pastVersions);
+  return Math.floor((indexShares[name] * indexBytesMax(memoryBytes)) / bytesOfVersion);
 }
 
 /** Has the disk room for the output of a compaction? One that fails ends the process. */
@@ -212,7 +217,7 @@ function whatIsShort(
   }
   const keysMax = indexBound(state, 'keysMax');
   if ((space.reading.keys ?? 0) >= keysMax) {
-    const why = `the memory limit of ${state.self.id} allows ${keysMax} keys`;
+    const why = `the memory limit of ${state.self.id} allows ${keysMax} keys of this length`;
     return { cause: NoSpaceCause.HEAP, why };
   }
   if (space.reading.isHeapFull === true) {

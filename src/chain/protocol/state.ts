@@ -227,11 +227,13 @@ export interface WaitingWrite {
 
 /** What the shell measures at each tick. */
 export interface SpaceReading {
-  /** The index is on the heap, and all members would reach its limit together. */
+  /** Leases and sessions are on the heap, and all members would reach its limit together. */
   readonly isHeapFull?: boolean;
   /** Versions in the index that the newest state does not show. */
   readonly pastVersions?: number;
   readonly keys?: number;
+  /** The memory that the index takes. */
+  readonly indexBytes?: number;
   /** The present memory limit. */
   readonly memoryBytes?: number | undefined;
   readonly disk: { readonly freeBytes: number; readonly totalBytes: number } | undefined;

@@ -16,7 +16,6 @@ import type { LeaseRequest, ReadRequest, Token } from '../protocol/messages.js';
 import { oldestReadable, stagedAt } from '../protocol/read.js';
 import { isConfirmed, nextTicket } from '../protocol/replica-reads.js';
 import { originOfRevision, revisionAtTime } from '../store/entry-of-revision.js';
-import { noRow } from '../store/key-index.js';
 import { DecisionState, StoredState } from '../store/stored-state.js';
 import { replaced } from '../store/version-store.js';
 import { doubtAbout, doubtAboutKey, refusingDoubts } from './doubted-reads.js';
@@ -203,11 +202,11 @@ export class Reads {
     const { state, versions } = this.#parts;
     const { token, key = toMapKey(plan.key) } = read;
     const staged = stagedAt(state.ledger, key, through);
-    const row = staged === undefined ? versions.index.find(key, revision) : noRow;
+    const stored = staged === undefined ? versions.index.find(key, revision) : undefined;
     // A burst of gets would copy or load a large value for each, only to drop it.
-    if (this.#pending.withholds(token, versions.index.rows.valueBytes.of(row))) return;
-    const found = row === noRow ? staged && objectOf(staged) : versions.cachedObject(row);
-    if (row === noRow || found !== undefined) {
+    if (this.#pending.withholds(token, stored?.valueBytes ?? 0)) return;
+    const found = stored === undefined ? staged && objectOf(staged) : versions.cachedObject(stored);
+    if (stored === undefined || found !== undefined) {
       this.#pending.settle(token, plan.answer(found, served));
     } else if (this.loading >= loadingReadsMax) {
       // While the disk hangs no load ends, and a read takes up room even after its deadline.
@@ -219,7 +218,7 @@ export class Reads {
         this.loading -= 1;
         this.#pending.settle(token, answer);
       };
-      versions.object(key, row).then(
+      versions.object(key, stored).then(
         (object) => loaded(plan.answer(object, served)),
         (error: unknown) => loaded(this.#pending.notLoaded(error)),
       );

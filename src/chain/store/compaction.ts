@@ -216,13 +216,13 @@ export class Compaction {
 
   #isSaveDue(): boolean {
     const { unsaved, index } = this.#parts.versions;
-    return unsaved >= Math.max(this.#options.unsavedMin, index.rows.size / 3) && this.#maySave();
+    return unsaved >= Math.max(this.#options.unsavedMin, index.versions / 3) && this.#maySave();
   }
 
   /** Would a large store lose its saved index if the log began after this entry? An index of mostly past versions is saved after its sweep. */
   #isSaveDueBefore(entry: number): boolean {
     const { savedThrough = Infinity, index } = this.#parts.versions;
-    const isWorth = index.live.keys >= Math.max(this.#options.unsavedMin, index.rows.size / 3);
+    const isWorth = index.live.keys >= Math.max(this.#options.unsavedMin, index.versions / 3);
     return savedThrough < entry && isWorth && this.#maySave();
   }
 

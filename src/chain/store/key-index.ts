@@ -1,29 +1,21 @@
-import { noBytes } from '../../base/bytes.js';
+import { assert } from '../../base/assert.js';
 import type { Version } from '../../gen/keychaindb/v1/log.js';
-import type { BlobAddress } from '../../log/engine/engine.js';
 import type { NameRange } from '../../model/operations/key-range.js';
-import type { KeyValue } from '../../model/operations/key-value.js';
 import { tombstone } from '../ledger/fold.js';
-import { LeafList, LeafNames } from './sorted-names.js';
-import type { Written } from './version-record.js';
+import { Cursor, entryBytesMax, Page, type Tally, tally, type Visited } from './index-page.js';
+import { fillMax, PageList, Run } from './page-list.js';
+import { Figures, figuresBytesMax, type Ticket } from './version-figures.js';
 
 /*
- * Every key in order, with all its committed versions that the store keeps, and without values.
+ * Every key in order, with all its committed versions that the store keeps, and without values. A name is a key as `toMapKey` gives it.
  *
- * Keys are latin1 strings (`toMapKey`) in a sorted list of sorted leaves. Two levels are enough for millions of keys, and need no
- * rebalancing. A version is a row of numbers outside the V8 heap, so the garbage collector never visits it. The rows of a key form
- * a list from the newest to the oldest. A freed row is used again: code that keeps a row across an `await` must check its entry.
+ * The versions lie in sorted pages of bytes outside the V8 heap (index-page.ts), and those of one key may span pages. Entries move,
+ * so a caller gets copies of their figures, and names a version by its key and its log entry. Pages are ordered by key and revision, so
+ * an old version is found as fast as the newest.
  *
- * The deletion of a range only marks the leaves that lie within it, so a million keys go in a millisecond. The keys of such a leaf get
- * their tombstones when the leaf is next used.
+ * The deletion of a range only marks the pages that lie within it, so a million keys go in a millisecond. Reads respect the mark. The
+ * page gets its tombstones when it is next changed.
  */
-
-/** The number of a row. */
-export type Row = number;
-export const noRow: Row = 0;
-
-/** The index needs no more of a value than its size. */
-type Indexed = Omit<Written, 'value'> & Partial<Pick<Written, 'value'>>;
 
 /** A version that has left the index. */
 interface Pruned {
@@ -33,430 +25,461 @@ interface Pruned {
   readonly bytes: number;
 }
 
-/** Versions that one step of `prune` removes, and leaves that it visits. */
+/** One step of `prune` ends after so many versions, or so many pages. */
 const prunedMax = 1_024;
-const prunedLeavesMax = 64;
+const prunedPagesMax = 64;
+/** `prune` fills a page that is at most so full up to the second share. */
+const sparseFill = 0.6;
+const refilled = 0.8;
 
-/** With this many leaves for each key of a full leaf, the names are packed: from about 150,000 keys on. */
-const packedFactor = 4;
-
-const chunkBits = 12;
-const chunkMask = (1 << chunkBits) - 1;
-
-/** A row fills one cache line: a look-up reads most of its numbers. */
-const rowBytes = 64;
-
-/** One number of each row: the one at `slot`, if a row is read as numbers of this type. */
-class Column {
-  readonly #chunks: readonly (Float64Array | Uint32Array)[];
-  readonly #slot: number;
-  readonly #slots: number;
-
-  constructor(chunks: readonly (Float64Array | Uint32Array)[], slot: number) {
-    this.#chunks = chunks;
-    this.#slot = slot;
-    this.#slots = (chunks[0] as Float64Array).length >>> chunkBits;
-  }
-
-  of(row: Row): number {
-    return this.#chunks[row >>> chunkBits]?.[(row & chunkMask) * this.#slots + this.#slot] ?? 0;
-  }
-
-  set(row: Row, value: number): void {
-    const chunk = this.#chunks[row >>> chunkBits] as Float64Array;
-    chunk[(row & chunkMask) * this.#slots + this.#slot] = value;
-  }
+interface KeyIndexOptions {
+  readonly pageBytes?: number | undefined;
+  /** Called with the ticket of each put that is no longer the newest version of its key. */
+  readonly replaced?: (ticket: Ticket) => void;
 }
 
-/** The table of versions. Row 0 holds zeros, so it reads as a deletion before the first revision. */
-class Rows {
-  /** Versions that the table holds. */
-  size = 0;
-  /** Two views of the same memory. It grows in chunks, so that no row is ever copied. */
-  readonly #doubles = [new Float64Array(new ArrayBuffer(rowBytes << chunkBits))];
-  readonly #words = this.#doubles.map(({ buffer }) => new Uint32Array(buffer));
-  readonly revision = new Column(this.#doubles, 0);
-  /** Log index of the entry that wrote the version. */
-  readonly entry = new Column(this.#doubles, 1);
-  /** Size of its record; 0: it has none, or the record is damaged and only the entry is certain. */
-  readonly bytes = new Column(this.#words, 10);
-  readonly valueBytes = new Column(this.#words, 11);
-  /** The versions of the same key before and after this one. */
-  readonly previous = new Column(this.#words, 12);
-  readonly next = new Column(this.#words, 13);
-  /** The place of its record in the value cache; 0: the cache does not have it. */
-  readonly cached = new Column(this.#doubles, 2);
-  readonly #createRevision = new Column(this.#doubles, 3);
-  readonly #version = new Column(this.#doubles, 4);
-  readonly #leaseHigh = new Column(this.#words, 14);
-  readonly #leaseLow = new Column(this.#words, 15);
-  /** In chunks like the rows. A chunk exists only if one of its records lies in a blob file. */
-  readonly #addresses: (Float64Array | undefined)[] = [undefined];
-  /** The first of the free rows, which are linked by `previous`. */
-  #free = noRow;
-
-  exists(row: Row): boolean {
-    return this.#version.of(row) > 0;
-  }
-
-  address(row: Row): BlobAddress {
-    return this.#addresses[row >>> chunkBits]?.[row & chunkMask] ?? 0;
-  }
-
-  setAddress(row: Row, address: BlobAddress): void {
-    const place = row >>> chunkBits;
-    if (address !== 0) this.#addresses[place] ??= new Float64Array(1 << chunkBits);
-    const chunk = this.#addresses[place];
-    if (chunk !== undefined) chunk[row & chunkMask] = address;
-  }
-
-  /** The first version of the same key. */
-  oldest(row: Row): Row {
-    let oldest = row;
-    while (this.previous.of(oldest) !== noRow) oldest = this.previous.of(oldest);
-    return oldest;
-  }
-
-  lease(row: Row): string | undefined {
-    const high = this.#leaseHigh.of(row);
-    const low = this.#leaseLow.of(row);
-    return high === 0 && low === 0 ? undefined : String((BigInt(high) << 32n) | BigInt(low));
-  }
-
-  describe(row: Row, value?: Uint8Array): KeyValue {
-    return {
-      value: value ?? noBytes,
-      valueBytes: value === undefined ? this.valueBytes.of(row) : undefined,
-      createRevision: this.#createRevision.of(row),
-      modRevision: this.revision.of(row),
-      version: this.#version.of(row),
-      index: this.entry.of(row),
-      lease: this.lease(row),
-    };
-  }
-
-  add(written: Indexed, bytes: number, valueBytes: number, previous: Row): Row {
-    const { lease } = written;
-    this.size += 1;
-    // Without a free row, the rows from 1 on are all in use.
-    const row = this.#free === noRow ? this.size : this.#free;
-    this.#free = this.previous.of(this.#free);
-    if (row >>> chunkBits === this.#doubles.length) {
-      const chunk = new ArrayBuffer(rowBytes << chunkBits);
-      this.#doubles.push(new Float64Array(chunk));
-      this.#words.push(new Uint32Array(chunk));
-      this.#addresses.push(undefined);
-    }
-    this.revision.set(row, written.revision);
-    this.entry.set(row, written.index);
-    this.bytes.set(row, bytes);
-    this.valueBytes.set(row, valueBytes);
-    this.previous.set(row, previous);
-    this.next.set(row, noRow);
-    this.cached.set(row, 0);
-    this.#createRevision.set(row, written.createRevision);
-    this.#version.set(row, written.version);
-    this.#leaseHigh.set(row, lease === undefined ? 0 : Number(BigInt(lease) >> 32n));
-    this.#leaseLow.set(row, lease === undefined ? 0 : Number(BigInt(lease) & 0xffffffffn));
-    if (previous !== noRow) this.next.set(previous, row);
-    return row;
-  }
-
-  free(row: Row): void {
-    this.size -= 1;
-    this.setAddress(row, 0);
-    this.entry.set(row, 0);
-    this.cached.set(row, 0);
-    this.previous.set(row, this.#free);
-    this.#free = row;
-  }
-}
-
-/** Figures of the keys that exist in the newest state. */
-interface Tally {
-  keys: number;
-  /** Of their records. */
-  bytes: number;
-  /** The sum of the entries that wrote them, modulo 2^32. A start checks by it that no record is missing. */
-  entrySum: number;
-}
-
-interface Leaf extends Tally {
-  readonly names: LeafNames;
-  /** The newest version of each key. */
-  readonly rows: Row[];
-  /** The newest revision that created or deleted a key of this leaf. */
-  countedAt: number;
-  /** A deletion of all its keys that the rows don't show yet. */
-  deletion: Written | undefined;
-}
-
-function leafOf(names: LeafNames, rows: Row[], countedAt: number): Leaf {
-  return { names, rows, countedAt, deletion: undefined, keys: 0, bytes: 0, entrySum: 0 };
-}
-
-function addTo(tally: Tally, keys: number, bytes: number, entrySum: number): void {
-  tally.keys += keys;
-  tally.bytes += bytes;
-  tally.entrySum = (tally.entrySum + entrySum) >>> 0;
+/** The first and the last page of a range. */
+interface Span extends NameRange {
+  readonly first: number;
+  readonly last: number;
 }
 
 export class KeyIndex {
-  readonly rows = new Rows();
   readonly live: Tally = { keys: 0, bytes: 0, entrySum: 0 };
-  /** Bytes of the records of all versions. */
+  /** The number of all versions, and the bytes of their records. */
+  versions = 0;
   bytes = 0;
-  readonly #leafKeysMax: number;
-  readonly #leaves = new LeafList(leafOf(new LeafNames(), [], 0));
-  /** Leaves with a `deletion`. Each write settles one, so that the value cache learns which versions are dead. */
-  readonly #unsettled: Leaf[] = [];
+  readonly #pages: PageList;
+  readonly #replaced: KeyIndexOptions['replaced'];
+  /** Pages with a `deletion`. Each write settles one, so that the value cache learns which versions are dead. */
+  readonly #unsettled: Page[] = [];
+  /** For work that calls no visitor meanwhile. */
+  readonly #cursor = new Cursor();
+  readonly #run = new Run();
+  readonly #scratch = new Uint8Array(figuresBytesMax);
 
-  constructor(leafKeysMax = 256) {
-    this.#leafKeysMax = leafKeysMax;
+  constructor({ pageBytes = 4_096, replaced }: KeyIndexOptions = {}) {
+    this.#pages = new PageList(pageBytes);
+    this.#replaced = replaced;
   }
 
   get pastVersions(): number {
-    return this.rows.size - this.live.keys;
+    return this.versions - this.live.keys;
   }
 
-  /** The newest write of a key, which may be a deletion. */
-  newest(name: string): Row {
-    const { names, rows } = this.#leaf(this.#leaves.search(name));
-    const at = names.search(name);
-    return names.isAt(at, name) ? (rows[at] ?? noRow) : noRow;
+  get memoryBytes(): number {
+    return this.#pages.memoryBytes;
   }
 
-  /** The version of a key in the state at a revision; `noRow`: the key did not exist. */
-  find(name: string, revision: number): Row {
-    return this.#visible(this.newest(name), revision);
+  /** The version of a key in the state at a revision; undefined: the key did not exist. */
+  find(name: string, revision = Infinity): Figures | undefined {
+    const cursor = this.#cursor;
+    if (!this.#seek(name, revision)) return undefined;
+    const { deletion } = cursor.page;
+    if (deletion !== undefined && deletion.revision <= revision) return undefined;
+    const version = cursor.read(new Figures());
+    return version.exists ? version : undefined;
   }
 
-  /** Adds the newest version of a key. @param bytes of its record */
-  add(
-    name: string,
-    version: Indexed,
-    bytes: number,
-    valueBytes: number = version.value?.length ?? 0,
-  ): Row {
+  /** The put of a key by a log entry; undefined: the index does not have it. */
+  writtenBy(name: string, entry: number): Figures | undefined {
+    if (!this.#seek(name, Infinity, entry)) return undefined;
+    const version = this.#cursor.read(new Figures());
+    return version.exists && version.entry === entry ? version : undefined;
+  }
+
+  /** The writes of a key through a revision, newest first, with its deletions. The index must not change meanwhile. */
+  *history(name: string, revision = Infinity): Iterable<Figures> {
+    const cursor = new Cursor();
+    let place = this.#settledPlace(name, revision);
+    if (!cursor.seek(this.#pages.at(place), name, revision, Infinity)) return;
+    do {
+      yield cursor.read(new Figures());
+      if (cursor.next < cursor.page.end) cursor.moveTo(cursor.next);
+      else {
+        place += 1;
+        if (place === this.#pages.length) return;
+        cursor.page = this.#pages.at(place);
+        cursor.moveTo(0);
+      }
+    } while (!cursor.isNewest);
+  }
+
+  /** Adds the newest version of a key. */
+  add(name: string, version: Figures): void {
     const unsettled = this.#unsettled.pop();
-    if (unsettled !== undefined) this.#settle(unsettled);
-    const place = this.#leaves.search(name);
-    const leaf = this.#leaf(place);
-    const at = leaf.names.search(name);
-    const previous = leaf.names.isAt(at, name) ? (leaf.rows[at] ?? noRow) : noRow;
-    const row = this.rows.add(version, bytes, valueBytes, previous);
-    this.bytes += bytes;
-    this.#tally(leaf, previous, -1);
-    this.#tally(leaf, row, 1);
-    if (this.rows.exists(row) !== this.rows.exists(previous)) {
-      leaf.countedAt = Math.max(leaf.countedAt, version.revision);
+    if (unsettled?.deletion !== undefined)
+      this.#settledPlace(unsettled.lastName, Infinity, unsettled.lastEntry);
+    const place = this.#settledPlace(name);
+    const page = this.#pages.at(place);
+    const cursor = this.#cursor;
+    const previous = cursor.seek(page, name, Infinity, Infinity) ? cursor.read() : undefined;
+    if (previous !== undefined) {
+      assert(version.entry > previous.entry, 'a key gets its versions in the order of the log');
+      this.#retire(page, previous);
     }
-    if (previous !== noRow) leaf.rows[at] = row;
-    else {
-      leaf.names.insert(at, name);
-      leaf.rows.splice(at, 0, row);
-      if (leaf.names.length > this.#leafKeysMax) this.#split(place);
-      else if (this.#leaves.length > packedFactor * this.#leafKeysMax) leaf.names.packIfDue();
+    if (version.exists !== (previous?.exists ?? false))
+      page.countedAt = Math.max(page.countedAt, version.revision);
+    tally(page, version, 1);
+    tally(this.live, version, 1);
+    page.versions += 1;
+    this.versions += 1;
+    this.bytes += version.bytes;
+    if (page.end + name.length - cursor.sharedBefore + entryBytesMax <= page.data.length) {
+      cursor.insert(name, version, this.#scratch);
+      return;
     }
-    return row;
+    this.#overflow(place, name, Infinity, () => cursor.insert(name, version, this.#scratch));
+  }
+
+  /** Lets `edit` change the ticket and the address of a put, if the index still has it. */
+  update(name: string, entry: number, edit: (version: Figures, isNewest: boolean) => void): void {
+    const cursor = this.#cursor;
+    const place = this.#settledPlace(name, Infinity, entry);
+    const page = this.#pages.at(place);
+    if (!cursor.seek(page, name, Infinity, entry)) return;
+    const version = cursor.read();
+    if (version.entry !== entry || !version.exists) return;
+    const { address } = version;
+    edit(version, cursor.isNewest);
+    const overwrite = (): void => cursor.overwrite(version, this.#scratch);
+    if (address === version.address || page.end + entryBytesMax <= page.data.length) overwrite();
+    else this.#overflow(place, name, entry, overwrite);
   }
 
   /** Deletes the keys of a range. Their tombstones have no records of their own. */
   deleteRange(range: NameRange & Version): void {
     const { revision, index } = range;
-    const deletion = { ...tombstone, revision, index };
-    const { first, last } = this.#placesOf(range);
-    for (let place = first; place <= last; place += 1) {
-      const leaf = this.#leaves.at(place);
-      if (leaf.keys === 0) continue;
-      leaf.countedAt = revision;
-      if (place > first && place < last) {
-        for (const of of [this.live, leaf]) addTo(of, -leaf.keys, -leaf.bytes, -leaf.entrySum);
-        leaf.deletion = deletion;
-        this.#unsettled.push(leaf);
+    const deletion = Figures.of({ ...tombstone, revision, index }, 0);
+    const span = this.#spanOf(range);
+    // Backwards, since a page at the edge may become several.
+    for (let place = span.last; place >= span.first; place -= 1) {
+      const page = this.#pages.at(place);
+      if (page.keys === 0) continue;
+      page.countedAt = revision;
+      if (place > span.first && place < span.last) {
+        this.versions += page.keys;
+        addTally(this.live, page, -1);
+        addTally(page, page, -1);
+        page.deletion = deletion;
+        this.#unsettled.push(page);
         continue;
       }
-      const { begin, end } = sliceOf(leaf, range);
-      for (const row of leaf.rows.slice(begin, end)) this.#tally(leaf, row, -1);
-      this.#addTombstones(leaf, deletion, begin, end);
+      const end = this.#enter(this.#cursor, span, place);
+      const begin = this.#cursor.at;
+      this.#addTombstones(place, deletion, ({ at, version }) => {
+        if (at < begin || at >= end) return false;
+        this.versions += 1;
+        tally(this.live, version, -1);
+        return true;
+      });
     }
   }
 
-  /** Visits the keys of the state at a revision in order, until `visit` returns false. */
+  /** Visits the keys of the state at a revision in order, until `visit` returns false. It must not change the index. Makes no objects. */
   scan(
     range: NameRange,
     revision: number,
     reverse: boolean,
-    visit: (name: string, row: Row) => boolean,
+    visit: (found: Visited) => boolean,
   ): void {
-    const { first, last } = this.#placesOf(range);
+    const span = this.#spanOf(range);
+    const { first, last } = span;
+    const cursor = new Cursor();
     const step = reverse ? -1 : 1;
     for (let place = reverse ? last : first; place >= first && place <= last; place += step) {
-      const { keys, countedAt } = this.#leaves.at(place);
+      const { keys, countedAt } = this.#pages.at(place);
       if (keys === 0 && countedAt <= revision) continue;
-      const leaf = this.#leaf(place);
-      const { begin, end } = sliceOf(leaf, range);
-      for (let at = reverse ? end - 1 : begin; at >= begin && at < end; at += step) {
-        const row = this.#visible(leaf.rows[at] ?? noRow, revision);
-        if (row !== noRow && !visit(leaf.names.at(at), row)) return;
-      }
+      const end = this.#enter(cursor, span, place);
+      const goesOn = reverse
+        ? this.#visitBackwards(cursor, end, revision, visit)
+        : this.#visit(cursor, end, revision, visit);
+      if (!goesOn) return;
     }
   }
 
-  /** The middle key of at most so many leaves, each with the number of live keys that it stands for. */
+  /** The last key of at most so many pages, each with the number of live keys that it stands for. */
   *sample(most: number): Iterable<readonly [name: string, keys: number]> {
-    const stride = Math.ceil(this.#leaves.length / most);
-    for (let place = 0; place < this.#leaves.length; place += stride) {
-      const { names, keys } = this.#leaves.at(place);
-      if (keys > 0) yield [names.at(names.length >> 1), keys * stride];
+    const stride = Math.ceil(this.#pages.length / most);
+    for (let place = 0; place < this.#pages.length; place += stride) {
+      const { lastName, keys } = this.#pages.at(place);
+      if (keys > 0) yield [lastName, keys * stride];
     }
   }
 
-  /** Looks at single keys only in the first and the last leaf, and in leaves that gained or lost a key after the revision. */
+  /** Looks at single keys only in the first and the last page, and in pages that gained or lost a key after the revision. */
   count(range: NameRange, revision: number): number {
-    const { first, last } = this.#placesOf(range);
+    const span = this.#spanOf(range);
+    const { first, last } = span;
+    const cursor = new Cursor();
     let count = 0;
+    const visit = (): boolean => {
+      count += 1;
+      return true;
+    };
     for (let place = first; place <= last; place += 1) {
-      const { keys, countedAt } = this.#leaves.at(place);
-      if (place > first && place < last && countedAt <= revision) {
-        count += keys;
-        continue;
-      }
-      const leaf = this.#leaf(place);
-      const { begin, end } = sliceOf(leaf, range);
-      for (let at = begin; at < end; at += 1) {
-        if (this.#visible(leaf.rows[at] ?? noRow, revision) !== noRow) count += 1;
-      }
+      const { keys, countedAt } = this.#pages.at(place);
+      const isWhole = keys === 0 || (place > first && place < last);
+      if (isWhole && countedAt <= revision) count += keys;
+      else this.#visit(cursor, this.#enter(cursor, span, place), revision, visit);
     }
     return count;
   }
 
   /**
-   * Removes the versions that neither the state after an entry nor any later state shows, in steps, and each key's versions oldest
-   * first. The index may change between two steps.
+   * Removes the versions that neither the state after an entry nor any later state shows, in steps. It begins with the last page, so
+   * each key loses its oldest versions first. The index may change between two steps.
    */
   *prune(entry: number): Iterable<readonly Pruned[]> {
-    const { rows } = this;
-    const pruned: Pruned[] = [];
-    let leaves = 0;
-    for (const place of this.#places()) {
-      for (const [name, newest] of this.#detach(place, entry)) {
-        for (let row = rows.oldest(newest); row !== noRow; ) {
-          const bytes = rows.bytes.of(row);
-          const next = rows.next.of(row);
-          pruned.push({ name, entry: rows.entry.of(row), isDeletion: !rows.exists(row), bytes });
-          this.bytes -= bytes;
-          rows.free(row);
-          row = next;
-          if (pruned.length === prunedMax) yield pruned.splice(0);
-        }
-      }
-      leaves += 1;
-      if (leaves % prunedLeavesMax === 0) yield pruned.splice(0);
+    const pages = this.#pages;
+    let pruned: Pruned[] = [];
+    for (let place = pages.length - 1, visited = 1; place >= 0; place -= 1, visited += 1) {
+      if (pages.at(place).deletion !== undefined) place += this.#settle(place) - 1;
+      pruned.push(...this.#prunePage(place, entry).reverse());
+      if (place === 0 || (pruned.length < prunedMax && visited % prunedPagesMax !== 0)) continue;
+      const { lastName, lastEntry } = pages.at(place - 1);
+      yield pruned;
+      pruned = [];
+      place = pages.search(lastName, Infinity, lastEntry) + 1;
     }
     yield pruned;
   }
 
-  /** All versions through an entry, by key and oldest first. Between two of them the index may gain versions, but must lose none. */
-  *versionsThrough(entry: number): Iterable<readonly [name: string, row: Row]> {
-    const { rows } = this;
-    for (const place of this.#places()) {
-      const leaf = this.#leaf(place);
-      const keys = leaf.rows.map((row, at) => [leaf.names.at(at), row] as const);
-      for (const [name, newest] of keys) {
-        let row = rows.oldest(newest);
-        for (; row !== noRow && rows.entry.of(row) <= entry; row = rows.next.of(row))
-          yield [name, row];
+  /** The versions through an entry, in chunks for `load`. Between two chunks the index may gain versions, but must lose none. */
+  *chunksThrough(
+    entry: number,
+    chunkBytes: number,
+  ): Iterable<{ readonly entries: Uint8Array; readonly versions: number }> {
+    const pages = this.#pages;
+    const run = new Run();
+    let versions = 0;
+    /** The entries of the first page before this offset are in the chunk before. */
+    let begin = 0;
+    for (let place = 0; place < pages.length; ) {
+      if (pages.at(place).deletion !== undefined) this.#settle(place);
+      const page = pages.at(place);
+      run.appendEdited(page, ({ at, version }, add) => {
+        if (at < begin || version.entry > entry) return;
+        version.ticket = 0;
+        add(version);
+        versions += 1;
+      });
+      [place, begin] = [place + 1, 0];
+      const isLast = place === pages.length;
+      if (versions === 0 || (run.page.end < chunkBytes && !isLast)) continue;
+      const { lastName, lastEntry } = page;
+      yield { entries: run.page.data.slice(0, run.page.end), versions };
+      if (isLast) return;
+      run.clear();
+      versions = 0;
+      place = this.#settledPlace(lastName, Infinity, lastEntry - 1);
+      this.#cursor.seek(pages.at(place), lastName, Infinity, lastEntry - 1);
+      begin = this.#cursor.at;
+    }
+  }
+
+  /** Appends a chunk of `chunksThrough`. Returns false if it has a damaged version. */
+  load(entries: Uint8Array): boolean {
+    if (entries.length === 0) return true;
+    const run = new Page(entries);
+    [run.end, run.countedAt] = [entries.length, Infinity];
+    let isIntact = true;
+    const each = (version: Figures): void => {
+      this.bytes += version.bytes;
+      isIntact &&= !version.isDamaged;
+    };
+    const count = this.versions === 0 ? 1 : 0;
+    const cut = { place: this.#pages.length - count, count, fill: fillMax, each };
+    for (const page of this.#pages.replace(run, cut)) {
+      addTally(this.live, page, 1);
+      this.versions += page.versions;
+    }
+    return isIntact;
+  }
+
+  #seek(name: string, revision: number, entry = Infinity): boolean {
+    const page = this.#pages.at(this.#pages.search(name, revision, entry));
+    return this.#cursor.seek(page, name, revision, entry);
+  }
+
+  #spanOf({ from, to }: NameRange): Span {
+    const last = to === undefined ? this.#pages.length - 1 : this.#pages.search(to);
+    return { from, to, first: this.#pages.search(from), last };
+  }
+
+  /** Moves a cursor to the first entry of a range in a page. Returns the offset at which the range ends there. */
+  #enter(cursor: Cursor, { from, to, first, last }: Span, place: number): number {
+    const page = this.#pages.at(place);
+    let { end } = page;
+    if (place === last && to !== undefined) {
+      cursor.seek(page, to, Infinity, Infinity);
+      end = cursor.at;
+    }
+    if (place === first) {
+      cursor.seek(page, from, Infinity, Infinity);
+      cursor.takePrefix(from);
+    } else [cursor.page, cursor.at] = [page, 0];
+    return end;
+  }
+
+  #visit(
+    cursor: Cursor,
+    end: number,
+    revision: number,
+    visit: (found: Visited) => boolean,
+  ): boolean {
+    for (let { at } = cursor; at < end; at = cursor.next) {
+      cursor.moveTo(at);
+      cursor.takeKey();
+      if (cursor.isNewest && this.#readAt(cursor, revision) && !visit(cursor)) return false;
+    }
+    return true;
+  }
+
+  #visitBackwards(
+    cursor: Cursor,
+    end: number,
+    revision: number,
+    visit: (found: Visited) => boolean,
+  ): boolean {
+    const begin = cursor.at;
+    const offsets: number[] = [];
+    for (let at = 0; at < end; at = cursor.next) {
+      cursor.moveTo(at);
+      offsets.push(at);
+    }
+    for (let place = offsets.length - 1; (offsets[place] ?? -1) >= begin; place -= 1) {
+      cursor.moveTo(offsets[place] as number);
+      if (!cursor.isNewest) continue;
+      cursor.takeKeyAt(offsets, place);
+      if (this.#readAt(cursor, revision) && !visit(cursor)) return false;
+    }
+    return true;
+  }
+
+  /** Reads the version that the key at a cursor had at a revision. False: the key did not exist. */
+  #readAt(cursor: Cursor, revision: number): boolean {
+    const { page } = cursor;
+    const version = cursor.read();
+    if (version.revision <= revision) return version.exists;
+    const older = this.#cursor;
+    older.page = page;
+    for (let at = cursor.next; at < page.end; at = older.next) {
+      older.moveTo(at);
+      if (older.isNewest) return false;
+      if (older.read(version).revision <= revision) return version.exists;
+    }
+    return this.#seek(cursor.name, revision) && older.read(version).exists;
+  }
+
+  #retire(page: Page, version: Figures): void {
+    tally(page, version, -1);
+    tally(this.live, version, -1);
+    this.#replaced?.(version.ticket);
+  }
+
+  /**
+   * Makes a change for which a page lacks the room, at the place that a `seek` of a name and an entry finds. The page shares its entries
+   * with its emptier neighbour, so that pages are four fifths full on average. Keys that arrive in order fill the last page whole.
+   */
+  #overflow(place: number, name: string, entry: number, change: () => void): void {
+    const pages = this.#pages;
+    const run = this.#run;
+    const isAppended = this.#cursor.at === pages.at(place).end;
+    const [before, after] = [this.#joinableBytes(place - 1), this.#joinableBytes(place + 1)];
+    const count = isAppended || Math.min(before, after) === Infinity ? 1 : 2;
+    const first = count === 2 && before < after ? place - 1 : place;
+    run.clear();
+    for (let each = first; each < first + count; each += 1) run.append(pages.at(each));
+    run.reserve(name.length + entryBytesMax);
+    const fill = isAppended ? Math.max(fillMax, run.page.end / pages.pageBytes) : undefined;
+    this.#cursor.seek(run.page, name, Infinity, entry);
+    change();
+    pages.replace(run.page, { place: first, count, fill });
+  }
+
+  /** The size of a page that may share its entries with a neighbour; Infinity: there is none. */
+  #joinableBytes(place: number): number {
+    const page = place >= 0 && place < this.#pages.length ? this.#pages.at(place) : undefined;
+    return page === undefined || page.deletion !== undefined ? Infinity : page.end;
+  }
+
+  /** As `PageList.search`, and the page has its tombstones. */
+  #settledPlace(name: string, revision = Infinity, entry = Infinity): number {
+    const place = this.#pages.search(name, revision, entry);
+    if (this.#pages.at(place).deletion === undefined) return place;
+    this.#settle(place);
+    return this.#pages.search(name, revision, entry);
+  }
+
+  /** Gives a page the tombstones of its deletion. Returns the number of pages that it has become. */
+  #settle(place: number): number {
+    const page = this.#pages.at(place);
+    const deletion = page.deletion as Figures;
+    page.deletion = undefined;
+    return this.#addTombstones(place, deletion, () => true);
+  }
+
+  #addTombstones(place: number, deletion: Figures, deletes: (live: Cursor) => boolean): number {
+    const run = this.#run;
+    run.clear();
+    run.appendEdited(this.#pages.at(place), (cursor, add) => {
+      const { version } = cursor;
+      if (cursor.isNewest && version.exists && deletes(cursor)) {
+        add(deletion);
+        this.#replaced?.(version.ticket);
       }
-    }
+      add(version);
+    });
+    return this.#pages.replace(run.page, { place, count: 1 }).length;
   }
 
-  /** The place of each leaf, in order, while leaves are split and removed. */
-  *#places(): Iterable<number> {
-    for (let from: string | undefined = ''; from !== undefined; ) {
-      const place: number = this.#leaves.search(from);
-      const bound: string | undefined = this.#leaves.boundAt(place);
-      from = bound === undefined ? undefined : `${bound}\0`;
-      yield place;
-    }
-  }
-
-  /** Returns the newest detached row of each key. */
-  #detach(place: number, entry: number): ReadonlyMap<string, Row> {
-    const { rows } = this;
-    const leaf = this.#leaf(place);
-    const detached = new Map<string, Row>();
-    for (let at = leaf.names.length - 1; at >= 0; at -= 1) {
-      let row = leaf.rows[at] ?? noRow;
-      while (rows.entry.of(row) > entry) row = rows.previous.of(row);
-      if (rows.exists(row)) row = rows.previous.of(row);
-      if (row === noRow) continue;
-      detached.set(leaf.names.at(at), row);
-      const kept = rows.next.of(row);
-      rows.next.set(row, noRow);
-      if (kept !== noRow) rows.previous.set(kept, noRow);
+  /** Returns the removed versions in the order of the page. */
+  #prunePage(place: number, through: number): Pruned[] {
+    const pages = this.#pages;
+    const page = pages.at(place);
+    const pruned: Pruned[] = [];
+    if (page.versions === page.keys) return pruned;
+    const run = this.#run;
+    /** The entry of the version before, which is the next newer one of a key. */
+    let newer = page.continues ? pages.at(place - 1).lastEntry : Infinity;
+    let name: string | undefined;
+    run.clear();
+    run.appendEdited(page, (cursor, add) => {
+      const { entry, exists, bytes } = cursor.version;
+      if (cursor.isNewest) [newer, name] = [Infinity, undefined];
+      if ((exists ? newer : entry) > through) add(cursor.version);
       else {
-        leaf.names.remove(at);
-        leaf.rows.splice(at, 1);
+        name ??= cursor.name;
+        pruned.push({ name, entry, isDeletion: !exists, bytes });
+        this.bytes -= bytes;
       }
+      newer = entry;
+    });
+    if (pruned.length === 0) return pruned;
+    this.versions -= pruned.length;
+    this.#shrink(place);
+    return pruned;
+  }
+
+  /** Replaces a page by the run. That fills up a sparse next page, and leaves the rest for the page before, which is pruned next. */
+  #shrink(place: number): void {
+    const pages = this.#pages;
+    const run = this.#run;
+    const next = this.#joinableBytes(place + 1) === Infinity ? undefined : pages.at(place + 1);
+    if (next === undefined || next.end > sparseFill * next.data.length) {
+      pages.replace(run.page, { place, count: 1, fill: 1 });
+      return;
     }
-    if (leaf.names.length === 0 && place < this.#leaves.length - 1) this.#leaves.remove(place);
-    return detached;
-  }
-
-  #placesOf({ from, to }: NameRange): { readonly first: number; readonly last: number } {
-    const last = to === undefined ? this.#leaves.length - 1 : this.#leaves.search(to);
-    return { first: this.#leaves.search(from), last };
-  }
-
-  #leaf(place: number): Leaf {
-    const leaf = this.#leaves.at(place);
-    this.#settle(leaf);
-    return leaf;
-  }
-
-  #settle(leaf: Leaf): void {
-    if (leaf.deletion === undefined) return;
-    this.#addTombstones(leaf, leaf.deletion, 0, leaf.rows.length);
-    leaf.deletion = undefined;
-  }
-
-  #addTombstones(leaf: Leaf, deletion: Written, begin: number, end: number): void {
-    for (let at = begin; at < end; at += 1) {
-      const row = leaf.rows[at] ?? noRow;
-      if (this.rows.exists(row)) leaf.rows[at] = this.rows.add(deletion, 0, 0, row);
-    }
-  }
-
-  #visible(newest: Row, revision: number): Row {
-    const { rows } = this;
-    let row = newest;
-    while (rows.revision.of(row) > revision) row = rows.previous.of(row);
-    return rows.exists(row) ? row : noRow;
-  }
-
-  /** Adds a version to the figures of the newest state, or takes it out of them. */
-  #tally(leaf: Leaf, row: Row, sign: 1 | -1): void {
-    if (!this.rows.exists(row)) return;
-    const bytes = sign * this.rows.bytes.of(row);
-    const entry = sign * (this.rows.entry.of(row) >>> 0);
-    addTo(leaf, sign, bytes, entry);
-    addTo(this.live, sign, bytes, entry);
-  }
-
-  #split(place: number): void {
-    const left = this.#leaf(place);
-    const half = left.names.length >>> 1;
-    const right = leafOf(left.names.splitOff(half), left.rows.splice(half), left.countedAt);
-    for (const row of right.rows) {
-      this.#tally(left, row, -1);
-      this.#tally(right, row, 1);
-    }
-    this.#leaves.split(place, left.names.at(half - 1), right);
+    run.append(next);
+    const fits = run.page.end <= fillMax * next.data.length;
+    const firstBytes = fits ? undefined : run.page.end - refilled * next.data.length;
+    pages.replace(run.page, { place, count: 2, fill: 1, firstBytes });
   }
 }
 
-/** The places of a range in a leaf, without the end. */
-function sliceOf({ names }: Leaf, { from, to }: NameRange): { begin: number; end: number } {
-  return { begin: names.search(from), end: to === undefined ? names.length : names.search(to) };
+function addTally(to: Tally, { keys, bytes, entrySum }: Tally, sign: 1 | -1): void {
+  to.keys += sign * keys;
+  to.bytes += sign * bytes;
+  to.entrySum = (to.entrySum + sign * entrySum) >>> 0;
 }

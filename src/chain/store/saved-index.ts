@@ -1,6 +1,6 @@
-import { equalBytes, toMapKey } from '../../base/bytes.js';
+import { toMapKey } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
-import { encoded, MessageWriter } from '../../base/message-writer.js';
+import { encoded } from '../../base/message-writer.js';
 import { IndexChunk, type IndexedVersion, SavedIndex } from '../../gen/keychaindb/v1/store.js';
 import { put } from '../../log/engine/engine.js';
 import { indexChunkKey, indexChunksOf, metaKey, rangeOfPrefix } from '../../log/engine/keys.js';
@@ -9,6 +9,7 @@ import type { Store } from '../../log/open-log.js';
 import type { Records } from '../../log/records.js';
 import { deleteRecords } from './base.js';
 import type { KeyIndex } from './key-index.js';
+import { Figures } from './version-figures.js';
 
 /*
  * A large store keeps a copy of its index, so that a start reads only the version records that were written after it. The copy is
@@ -16,9 +17,6 @@ import type { KeyIndex } from './key-index.js';
  */
 
 export const savedIndexKey = metaKey('saved-index');
-
-/** Bytes of a saved version besides its key, about. */
-const versionBytes = 24;
 
 export interface Saving {
   /** The index is saved through this entry, which the store has as committed. */
@@ -41,7 +39,8 @@ export async function saveIndex(
   await deleteRecords(records, rangeOfPrefix(indexChunksOf(entry)), goesOn);
   if (!(await goesOn())) return undefined;
   let count = 0;
-  for (const { bytes, versions } of chunksOf(index, entry, chunkBytes)) {
+  for (const { entries, versions } of index.chunksThrough(entry, chunkBytes)) {
+    const bytes = encoded(IndexChunk, { versions: [], entries });
     records.write([put(indexChunkKey(entry, count), bytes)], { sync: false });
     count += versions;
     await records.settled();
@@ -62,39 +61,6 @@ export function isUsable(saved: SavedIndex | undefined, log: EventLog): saved is
   return saved !== undefined && log.start.index <= saved.entry;
 }
 
-/** Encodes each version at once. The objects of a whole chunk would survive garbage collections, and make them slow. */
-function* chunksOf(
-  index: KeyIndex,
-  entry: number,
-  chunkBytes: number,
-): Iterable<{ readonly bytes: Uint8Array; readonly versions: number }> {
-  const { rows } = index;
-  const writer = new MessageWriter();
-  let [bytes, versions] = [0, 0];
-  for (const [name, row] of index.versionsThrough(entry)) {
-    const { modRevision, createRevision, version, lease } = rows.describe(row);
-    const indexed: IndexedVersion = {
-      key: Buffer.from(name, 'latin1'),
-      revision: modRevision,
-      index: rows.entry.of(row),
-      createRevision,
-      version,
-      lease,
-      recordBytes: rows.bytes.of(row),
-      valueBytes: rows.valueBytes.of(row),
-      blobAddress: rows.address(row),
-    };
-    // Protobuf reads a sequence of messages as one, with all their repeated items.
-    IndexChunk.encode({ versions: [indexed] }, writer);
-    versions += 1;
-    bytes += name.length + versionBytes;
-    if (bytes < chunkBytes) continue;
-    yield { bytes: writer.finish(), versions };
-    [bytes, versions] = [0, 0];
-  }
-  if (versions > 0) yield { bytes: writer.finish(), versions };
-}
-
 /** Fills an empty index. Returns undefined if the store has no copy that counts. Throws CORRUPT; the index is useless then. */
 export async function loadIndex(
   { log, records }: Store,
@@ -104,30 +70,23 @@ export async function loadIndex(
   const bytes = await records.get(savedIndexKey);
   const saved = bytes && SavedIndex.decode(bytes);
   if (!isUsable(saved, log) || saved.entry > watermark) return undefined;
-  let count = 0;
-  let last: IndexedVersion | undefined;
-  const advance = (next?: IndexedVersion): void => {
-    if (last !== undefined && !isSwept(last, next, saved.sweptThrough)) {
-      const row = index.add(toMapKey(last.key), last, last.recordBytes, last.valueBytes);
-      index.rows.setAddress(row, last.blobAddress);
-    }
-    last = next;
-  };
   for await (const [, chunk] of records.scan(indexChunksOf(saved.entry))) {
-    for (const each of IndexChunk.decode(chunk).versions) {
-      // A version with a damaged record is left out, so that the start reads all records and reports the damage again.
-      if (each.version > 0 && each.recordBytes === 0) continue;
-      advance(each);
-      count += 1;
-    }
+    const { entries, versions } = IndexChunk.decode(chunk);
+    // A start that reads all records reports the damage again.
+    if (!index.load(entries) || !versions.every((each) => addSingle(index, each)))
+      throw new KeychainError('CORRUPT', 'the saved index has a damaged version');
   }
-  advance();
-  if (count === saved.versions) return saved;
-  throw new KeychainError('CORRUPT', 'the saved index lacks versions');
+  if (index.versions !== saved.versions)
+    throw new KeychainError('CORRUPT', 'the saved index lacks versions');
+  if (saved.sweptThrough > 0) for (const _ of index.prune(saved.sweptThrough));
+  return saved;
 }
 
-/** Has `KeyIndex.prune` removed a version? It removes tombstones and replaced versions through an entry. */
-function isSwept(each: IndexedVersion, next: IndexedVersion | undefined, through: number): boolean {
-  if (each.version === 0) return each.index <= through;
-  return next !== undefined && next.index <= through && equalBytes(next.key, each.key);
+/** Takes a version as releases 0.4.0 and 0.5.0 saved it. Returns false if it is damaged. */
+function addSingle(index: KeyIndex, saved: IndexedVersion): boolean {
+  const version = Figures.of(saved, saved.recordBytes);
+  version.valueBytes = saved.valueBytes;
+  version.address = saved.blobAddress;
+  index.add(toMapKey(saved.key), version);
+  return !version.isDamaged;
 }

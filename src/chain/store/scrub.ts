@@ -365,21 +365,20 @@ class Pass {
     const { state, versions } = this.#parts;
     for (let from: string | undefined = ''; from !== undefined; await this.#rest()) {
       const { index } = versions;
-      const [located, sizes]: [Located[], number[]] = [[], []];
+      const located: Located[] = [];
       const range: NameRange = { from, to: this.#endOfBatch(from) };
       let bytes = 0;
       from = range.to;
-      index.scan(range, state.kept.base.revision, false, (name, row) => {
-        located.push([name, row]);
-        sizes.push(index.rows.bytes.of(row));
-        bytes += index.rows.bytes.of(row);
+      index.scan(range, state.kept.base.revision, false, ({ name, version }) => {
+        located.push([name, version.copy()]);
+        bytes += version.bytes;
         const isFull = located.length >= batchEntries || bytes >= batchBytes;
         if (isFull) from = `${name}\0`;
         return !isFull;
       });
       await versions.load(located, 'comparison', (record, entry, at) => {
-        const [name = ''] = located[at] ?? [];
-        if (record.length === sizes[at]) return;
+        const [name, version] = located[at] as Located;
+        if (record.length === version.bytes) return;
         this.#found(partOfKeys(rangeOfName(name)));
         throw damaged(name, entry, 'has another size than it had');
       });
@@ -390,9 +389,9 @@ class Pass {
   #endOfBatch(from: string): string | undefined {
     const { state, versions } = this.#parts;
     let [keys, end]: [number, string | undefined] = [0, undefined];
-    versions.index.scan({ from, to: undefined }, state.ledger.committedRevision, false, (name) => {
+    versions.index.scan({ from, to: undefined }, state.ledger.committedRevision, false, (found) => {
       keys += 1;
-      if (keys > batchEntries) end = name;
+      if (keys > batchEntries) end = found.name;
       return end === undefined;
     });
     return end;

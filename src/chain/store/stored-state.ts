@@ -10,10 +10,17 @@ import type {
   PageOptions,
   StateKeys,
 } from '../../model/operations/state-read.js';
-import { noRow, type Row } from './key-index.js';
+import type { Figures, Ticket } from './version-figures.js';
 import { damaged, keyOf, type Located, type Purpose, type VersionStore } from './version-store.js';
 
 type Objects = readonly (readonly [key: Uint8Array, object: KeyValue])[];
+
+/** The records of an encoded page in their order, and the versions of those that the cache lacks. */
+interface PageRecords {
+  readonly tickets: Ticket[];
+  readonly sizes: number[];
+  readonly missing: Located[];
+}
 
 /** Field 2 of a message, with a length: the `kvs` of etcd's RangeResponse. */
 const kvsTag = 0x12;
@@ -43,20 +50,19 @@ export class StoredState implements StateKeys {
     purpose: Purpose = 'list',
   ): Promise<Page<Objects>> {
     const store = this.#store;
-    const { rows } = store.index;
     const { limit, bytesMax, reverse = false, keysOnly = false } = options;
     const located: Located[] = [];
     let next: string | undefined;
     let bytes = 0;
-    store.index.scan(namesOf(range), this.revision, reverse, (name, row) => {
+    store.index.scan(namesOf(range), this.revision, reverse, ({ name, version }) => {
       if (located.length >= limit || bytes >= bytesMax) next = name;
-      else located.push([name, row]);
-      bytes += name.length + (keysOnly ? 0 : rows.valueBytes.of(row));
+      else located.push([name, version.copy()]);
+      bytes += name.length + (keysOnly ? 0 : version.valueBytes);
       return next === undefined;
     });
-    if (keysOnly) for (const [name, row] of located) store.refuseDamaged(name, row);
+    if (keysOnly) for (const [name, version] of located) store.refuseDamaged(name, version);
     const loaded = keysOnly
-      ? located.map(([, row]) => rows.describe(row))
+      ? located.map(([, version]) => version.describe())
       : await store.objects(located, purpose);
     const found = located.map(([name], at) => [keyOf(name), loaded[at] as KeyValue] as const);
     return { found, keys: located.length, next: next === undefined ? undefined : keyOf(next) };
@@ -68,24 +74,26 @@ export class StoredState implements StateKeys {
     totalKeys: number,
   ): Promise<EncodedPage> {
     const store = this.#store;
-    const { rows } = store.index;
-    const located: Located[] = [];
+    const records: PageRecords = { tickets: [], sizes: [], missing: [] };
+    const { tickets, sizes, missing } = records;
     let next: string | undefined;
-    let [pageBytes, totalBytes, keys, misses] = [0, 0, 0, 0];
-    store.index.scan(namesOf(range), this.revision, reverse, (name, row) => {
-      const bytes = fieldBytes(rows.bytes.of(row));
-      if (keys < limit && pageBytes < bytesMax && misses < missesMax) {
-        located.push([name, row]);
+    let [pageBytes, totalBytes, keys] = [0, 0, 0];
+    store.index.scan(namesOf(range), this.revision, reverse, (found) => {
+      const { version } = found;
+      const bytes = fieldBytes(version.bytes);
+      if (keys < limit && pageBytes < bytesMax && missing.length < missesMax) {
+        tickets.push(version.ticket);
+        sizes.push(version.bytes);
         pageBytes += bytes;
-        if (rows.cached.of(row) === 0) misses += 1;
-      } else next ??= name;
+        if (!store.isCached(version.ticket)) missing.push([found.name, version.copy()]);
+      } else next ??= found.name;
       if (keys < totalKeys) totalBytes += bytes;
       keys += 1;
       return next === undefined || keys < totalKeys;
     });
     return {
-      found: await this.#encode(located, pageBytes),
-      keys: located.length,
+      found: await this.#encode(records, pageBytes),
+      keys: sizes.length,
       next: next === undefined ? undefined : keyOf(next),
       totalBytes,
     };
@@ -97,43 +105,37 @@ export class StoredState implements StateKeys {
     range: { readonly through: number; readonly historyFrom: number },
     { limit, bytesMax }: Pick<PageOptions, 'limit' | 'bytesMax'>,
   ): Promise<{ readonly versions: readonly KeyVersion[]; readonly more: boolean }> {
-    const { rows } = this.#store.index;
     const { through, historyFrom } = range;
     const unreadable = this.#store.whyUnreadable(historyFrom);
     if (unreadable !== undefined) throw unreadable;
     const name = toMapKey(key);
     const versions: Promise<KeyVersion>[] = [];
-    let row = through < historyFrom ? noRow : this.#store.index.newest(name);
-    while (rows.revision.of(row) > through) row = rows.previous.of(row);
     let [bytes, more] = [0, false];
-    while (rows.exists(row) || rows.revision.of(row) > historyFrom) {
+    for (const version of through < historyFrom ? [] : this.#store.index.history(name, through)) {
+      const { exists, revision } = version;
+      if (!exists && revision <= historyFrom) break;
       more = versions.length >= limit || bytes >= bytesMax;
       if (more) break;
-      const revision = rows.revision.of(row);
-      const loading = rows.exists(row) ? this.#store.object(name, row, 'list') : undefined;
+      const loading = exists ? this.#store.object(name, version, 'list') : undefined;
       versions.push(Promise.resolve(loading).then((object) => ({ revision, object })));
-      bytes += rows.valueBytes.of(row);
-      row = revision > historyFrom ? rows.previous.of(row) : noRow;
+      bytes += version.valueBytes;
+      if (revision <= historyFrom) break;
     }
     return { versions: await Promise.all(versions), more };
   }
 
-  async #encode(located: readonly Located[], pageBytes: number): Promise<Buffer> {
+  async #encode({ tickets, sizes, missing }: PageRecords, pageBytes: number): Promise<Buffer> {
     const store = this.#store;
     const page = Buffer.allocUnsafe(pageBytes);
-    const missing: Located[] = [];
     const gaps: Uint8Array[] = [];
     let end = 0;
-    for (const [name, row] of located) {
-      const bytes = store.index.rows.bytes.of(row);
+    for (let place = 0; place < sizes.length; place += 1) {
+      const bytes = sizes[place] as number;
       const at = writeFieldHead(page, end, bytes);
       end = at + bytes;
-      const cached = store.cachedRecord(row);
+      const cached = store.cachedRecord(tickets[place] as Ticket, 0, bytes);
       if (cached !== undefined) page.set(cached, at);
-      else {
-        missing.push([name, row]);
-        gaps.push(page.subarray(at, end));
-      }
+      else gaps.push(page.subarray(at, end));
     }
     await store.load(missing, 'list', (record, entry, at) => {
       if (record.length === gaps[at]?.length) gaps[at].set(record);
@@ -155,7 +157,7 @@ export class DecisionState implements StoredKeys {
   missingBytes = 0;
   readonly #store: VersionStore;
   readonly #revision: () => number;
-  #missing: Map<string, Row> | undefined;
+  #missing: Map<string, Figures> | undefined;
   #loaded: Map<string, KeyValue> | undefined;
   #loadedBytes = 0;
 
@@ -170,17 +172,16 @@ export class DecisionState implements StoredKeys {
 
   find(name: string, withValue = false): KeyValue | undefined {
     const store = this.#store;
-    const row = store.index.find(name, this.#revision());
-    if (row === noRow) return undefined;
-    if (!withValue) return this.#describe(name, row);
+    const version = store.index.find(name, this.#revision());
+    if (version === undefined) return undefined;
+    if (!withValue) return this.#describe(name, version);
     const loaded = this.#loaded?.get(name);
-    if (loaded?.index === store.index.rows.entry.of(row)) return loaded;
-    return store.cachedObject(row) ?? this.#miss(name, row);
+    if (loaded?.index === version.entry) return loaded;
+    return store.cachedObject(version) ?? this.#miss(name, version);
   }
 
   valueBytes(name: string): number {
-    const { index } = this.#store;
-    return index.rows.valueBytes.of(index.find(name, this.#revision()));
+    return this.#store.index.find(name, this.#revision())?.valueBytes ?? 0;
   }
 
   count(range: NameRange): number {
@@ -189,8 +190,8 @@ export class DecisionState implements StoredKeys {
 
   entries(range: NameRange, limit: number, reverse: boolean): readonly Entry[] {
     const entries: Entry[] = [];
-    this.#store.index.scan(range, this.#revision(), reverse, (name, row) => {
-      return entries.length < limit && entries.push([name, this.#describe(name, row)]) > 0;
+    this.#store.index.scan(range, this.#revision(), reverse, ({ name, version }) => {
+      return entries.length < limit && entries.push([name, this.#describe(name, version)]) > 0;
     });
     return entries;
   }
@@ -204,26 +205,24 @@ export class DecisionState implements StoredKeys {
       const message = `the transaction needs more than ${loadedBytesMax} bytes from the disk: name fewer keys at once; nothing was applied`;
       throw new KeychainError('REQUEST_TOO_LARGE', message);
     }
-    const loads = missing.map(async ([name, row]) => {
-      this.#store.refuseDamaged(name, row);
-      const object = await this.#store.object(name, row);
+    const loads = missing.map(async ([name, version]) => {
+      this.#store.refuseDamaged(name, version);
+      const object = await this.#store.object(name, version);
       this.#loaded ??= new Map();
       this.#loaded.set(name, object);
     });
     await Promise.all(loads);
   }
 
-  #describe(name: string, row: Row): KeyValue {
-    const { rows } = this.#store.index;
-    return rows.bytes.of(row) === 0 ? this.#miss(name, row) : rows.describe(row);
+  #describe(name: string, version: Figures): KeyValue {
+    return version.isDamaged ? this.#miss(name, version) : version.describe();
   }
 
-  #miss(name: string, row: Row): KeyValue {
-    const { rows } = this.#store.index;
+  #miss(name: string, version: Figures): KeyValue {
     this.#missing ??= new Map();
-    if (!this.#missing.has(name)) this.missingBytes += rows.bytes.of(row);
-    this.#missing.set(name, row);
-    return rows.describe(row);
+    if (!this.#missing.has(name)) this.missingBytes += version.bytes;
+    this.#missing.set(name, version.copy());
+    return version.describe();
   }
 }
 

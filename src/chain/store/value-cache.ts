@@ -1,5 +1,7 @@
+import { assert } from '../../base/assert.js';
 import { lengthOf } from '../../base/bytes.js';
-import { type KeyIndex, noRow, type Row } from './key-index.js';
+import type { Tally } from './index-page.js';
+import type { Ticket } from './version-figures.js';
 
 /*
  * Version records in a ring of large segments outside the V8 heap. The ring grows with the live data, up to a limit. When it is full,
@@ -7,6 +9,9 @@ import { type KeyIndex, noRow, type Row } from './key-index.js';
  * quiet keys out. If the live data is larger than the ring, the oldest segment is simply emptied.
  *
  * Writes alone fill a quarter of the limit. Only cache misses let the ring grow further. It shrinks when the process is short of memory.
+ *
+ * The index names a record by a ticket, which is never given twice. So the ring moves and drops records without a search in the index.
+ * The low bits of a ticket choose a slot in a table, the slot has the place of a record, and the head of that record has its ticket.
  */
 
 const segmentBytesMax = 4 << 20;
@@ -17,17 +22,22 @@ const spareFactor = 1.125;
 /** A miss lets the ring grow by this many times its bytes. Otherwise a list would evict the values that it reads next. */
 const growthByMiss = 4;
 
+/** Before each record: its ticket as a double, then twice its length, plus 1 if a newer version has replaced it. */
+const headBytes = 12;
+const lengthAt = 8;
+/** The table doubles when this share of its slots is taken. A new ticket skips the taken ones. */
+const slotsTakenMax = 0.75;
+
 interface Segment {
   readonly number: number;
   /** No Buffer: its `subarray` is several times slower. */
   readonly bytes: Uint8Array;
+  readonly view: DataView;
   filled: number;
-  /** Pairs of a row and the offset of its record. */
-  listed: number[];
 }
 
 export class ValueCache {
-  readonly #index: KeyIndex;
+  readonly #live: Tally;
   readonly #limit: number;
   readonly #segmentBytes: number;
   readonly #segments: Segment[] = [];
@@ -35,10 +45,17 @@ export class ValueCache {
   /** Bytes that the ring may have now; misses raise it to the limit. */
   #allowed: number;
   #isShrinking = false;
+  /** By slot: the number of the segment plus 1, and the offset in it. A free slot has 0. */
+  #slots = new Uint32Array(2 * 64);
+  #records = 0;
+  #lastTicket = 0;
 
-  /** @param limit bytes; 0: nothing is kept */
-  constructor(index: KeyIndex, limit: number) {
-    this.#index = index;
+  /**
+   * @param live the figures of the index
+   * @param limit bytes; 0: nothing is kept
+   */
+  constructor(live: Tally, limit: number) {
+    this.#live = live;
     this.#limit = limit;
     this.#allowed = limit / segmentsMin;
     this.#segmentBytes = Math.min(segmentBytesMax, Math.floor(limit / segmentsMin));
@@ -58,33 +75,47 @@ export class ValueCache {
     return this.#wantedBytes <= this.#limit;
   }
 
-  /** The record of a version, or a part of it. The next `put` may move the bytes: copy them at once. */
-  find(row: Row, start = 0, end = this.#index.rows.bytes.of(row)): Uint8Array | undefined {
-    const place = this.#index.rows.cached.of(row) - 1;
-    if (place < 0) return undefined;
-    const offset = place % this.#segmentBytes;
-    const segment = this.#segments[(place - offset) / this.#segmentBytes];
-    return segment?.bytes.subarray(offset + start, offset + end);
+  has(ticket: Ticket): boolean {
+    return this.#segmentOf(ticket) !== undefined;
   }
 
-  /** Takes the record of a version, whole or in pieces. */
-  put(row: Row, ...pieces: readonly Uint8Array[]): void {
+  /** A part of a record. The next `put` may move the bytes: copy them at once. */
+  find(ticket: Ticket, start: number, end: number): Uint8Array | undefined {
+    const offset = this.#offsetOf(ticket) + headBytes;
+    return this.#segmentOf(ticket)?.bytes.subarray(offset + start, offset + end);
+  }
+
+  /** Takes the record of a version, whole or in pieces. Returns 0 if it is too large. */
+  put(...pieces: readonly Uint8Array[]): Ticket {
     const length = lengthOf(pieces);
-    if (length > this.#segmentBytes || this.#index.rows.cached.of(row) !== 0) return;
-    const segment = this.#segmentFor(length);
-    let at = this.#place(segment, row);
+    if (headBytes + length > this.#segmentBytes) return 0;
+    const segment = this.#segmentFor(headBytes + length);
+    const ticket = this.#nextTicket();
+    this.#place(ticket, segment, segment.filled);
+    segment.view.setFloat64(segment.filled, ticket, true);
+    segment.view.setUint32(segment.filled + lengthAt, 2 * length, true);
+    segment.filled += headBytes;
     for (const piece of pieces) {
-      segment.bytes.set(piece, at);
-      at += piece.length;
+      segment.bytes.set(piece, segment.filled);
+      segment.filled += piece.length;
     }
+    return ticket;
   }
 
   /** Takes a record that a read has loaded from the disk. */
-  putMissed(row: Row, record: Uint8Array): void {
+  putMissed(record: Uint8Array): Ticket {
     if (!this.#isShrinking) {
-      this.#allowed = Math.min(this.#limit, this.#allowed + growthByMiss * record.length);
+      const growth = growthByMiss * (headBytes + record.length);
+      this.#allowed = Math.min(this.#limit, this.#allowed + growth);
     }
-    this.put(row, record);
+    return this.put(record);
+  }
+
+  /** The record is no longer the newest of its key. It stays until its segment is used again. */
+  replaced(ticket: Ticket): void {
+    const view = this.#segmentOf(ticket)?.view;
+    const at = this.#offsetOf(ticket) + lengthAt;
+    view?.setUint32(at, view.getUint32(at, true) | 1, true);
   }
 
   /** While memory is short, each call frees a quarter of the ring, down to one segment, and the ring does not grow. */
@@ -98,7 +129,47 @@ export class ValueCache {
   }
 
   get #wantedBytes(): number {
-    return this.#index.live.bytes * spareFactor + this.#segmentBytes;
+    const { bytes, keys } = this.#live;
+    return (bytes + keys * headBytes) * spareFactor + this.#segmentBytes;
+  }
+
+  /** The first of the two numbers of a ticket's slot. */
+  #slotOf(ticket: Ticket): number {
+    return (ticket << 1) & (this.#slots.length - 1);
+  }
+
+  #offsetOf(ticket: Ticket): number {
+    return this.#slots[this.#slotOf(ticket) + 1] as number;
+  }
+
+  #segmentOf(ticket: Ticket): Segment | undefined {
+    const number = this.#slots[this.#slotOf(ticket)] as number;
+    if (number === 0) return undefined;
+    const segment = this.#segments[number - 1] as Segment;
+    return segment.view.getFloat64(this.#offsetOf(ticket), true) === ticket ? segment : undefined;
+  }
+
+  #place(ticket: Ticket, { number }: Segment, offset: number): void {
+    const slot = this.#slotOf(ticket);
+    this.#slots[slot] = number + 1;
+    this.#slots[slot + 1] = offset;
+  }
+
+  #nextTicket(): Ticket {
+    this.#records += 1;
+    if (2 * this.#records > slotsTakenMax * this.#slots.length) {
+      // Tickets that differ in their low bits still do with one more bit.
+      this.#slots = new Uint32Array(2 * this.#slots.length);
+      for (const segment of this.#segments) {
+        const { view, filled } = segment;
+        for (let at = 0; at < filled; at += headBytes + (view.getUint32(at + lengthAt, true) >>> 1))
+          this.#place(view.getFloat64(at, true), segment, at);
+      }
+    }
+    do this.#lastTicket += 1;
+    while (this.#slots[this.#slotOf(this.#lastTicket)] !== 0);
+    assert(this.#lastTicket < 2 ** 48, 'a ticket has six bytes');
+    return this.#lastTicket;
   }
 
   #segmentFor(bytes: number): Segment {
@@ -119,40 +190,29 @@ export class ValueCache {
 
   #grow(): Segment {
     const bytes = new Uint8Array(this.#segmentBytes);
-    const segment = { number: this.#segments.length, bytes, filled: 0, listed: [] };
+    const view = new DataView(bytes.buffer);
+    const segment = { number: this.#segments.length, bytes, view, filled: 0 };
     this.#segments.push(segment);
     return segment;
   }
 
   #reuse(segment: Segment, keepsNewest: boolean): void {
-    const { rows } = this.#index;
-    const { listed } = segment;
-    segment.filled = 0;
-    segment.listed = [];
-    for (let at = 0; at < listed.length; at += 2) {
-      const row = listed[at] ?? noRow;
-      const from = listed[at + 1] ?? 0;
-      // The row may belong to another version by now.
-      if (rows.cached.of(row) !== this.#placeOf(segment, from)) continue;
-      if (!keepsNewest || rows.next.of(row) !== noRow || !rows.exists(row)) rows.cached.set(row, 0);
-      else {
-        const to = this.#place(segment, row);
-        if (to !== from) segment.bytes.copyWithin(to, from, from + rows.bytes.of(row));
+    const { bytes, view, filled } = segment;
+    let to = 0;
+    for (let from = 0; from < filled; ) {
+      const ticket = view.getFloat64(from, true);
+      const length = view.getUint32(from + lengthAt, true);
+      const end = from + headBytes + (length >>> 1);
+      if (keepsNewest && (length & 1) === 0) {
+        this.#place(ticket, segment, to);
+        if (to !== from) bytes.copyWithin(to, from, end);
+        to += end - from;
+      } else {
+        this.#slots[this.#slotOf(ticket)] = 0;
+        this.#records -= 1;
       }
+      from = end;
     }
-  }
-
-  /** Gives a row the next bytes of a segment. Returns their offset. */
-  #place(segment: Segment, row: Row): number {
-    const { rows } = this.#index;
-    const offset = segment.filled;
-    rows.cached.set(row, this.#placeOf(segment, offset));
-    segment.listed.push(row, offset);
-    segment.filled += rows.bytes.of(row);
-    return offset;
-  }
-
-  #placeOf({ number }: Segment, offset: number): number {
-    return number * this.#segmentBytes + offset + 1;
+    segment.filled = to;
   }
 }

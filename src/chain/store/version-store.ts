@@ -25,20 +25,18 @@ import type { KeyValue } from '../../model/operations/key-value.js';
 import { tombstone } from '../ledger/fold.js';
 import type { StagedVersion } from '../ledger/ledger.js';
 import { deleteRecords } from './base.js';
-import { KeyIndex, type Row } from './key-index.js';
+import { KeyIndex } from './key-index.js';
 import { readWatermark } from './node-store.js';
 import { isUsable, loadIndex, recordSaved, type Saving, saveIndex } from './saved-index.js';
 import { ValueCache } from './value-cache.js';
+import { Figures, type Ticket } from './version-figures.js';
 import { decodeRangeDeletion, decodeVersion, recordOf, valueEndOf } from './version-record.js';
 
 /** Figures of the newest state, stored with the watermark. An iterator skips damaged parts of a table without an error. */
 const tallyKey = metaKey('version-tally');
 
-/** Versions of a busy key that are passed on the way to an old one. Beyond them the disk is faster. */
-const walkMax = 1_024;
-
 /** A key and its version. */
-export type Located = readonly [name: string, row: Row];
+export type Located = readonly [name: string, version: Figures];
 
 /**
  * Why values are read. Those of a list are cached only if all values fit: they would push more useful ones out. Those of a snapshot
@@ -50,7 +48,7 @@ export type Purpose = 'key' | 'list' | 'snapshot' | 'comparison';
 interface VersionStoreOptions {
   /** Limit of the value cache; 0: no value is kept in memory. */
   readonly cacheBytes: number;
-  readonly leafKeys?: number | undefined;
+  readonly pageBytes?: number | undefined;
 }
 
 /** Milliseconds for which a page of a list holds its state. */
@@ -98,8 +96,7 @@ export class VersionStore {
   constructor(store: Store, options: VersionStoreOptions) {
     this.#store = store;
     this.#options = options;
-    this.index = new KeyIndex(options.leafKeys);
-    this.#cache = new ValueCache(this.index, options.cacheBytes);
+    [this.index, this.#cache] = emptyIndex(options);
   }
 
   /** Bytes of the value cache. */
@@ -114,8 +111,7 @@ export class VersionStore {
 
   /** Forgets all versions: the content of the store is being replaced. */
   clear(): void {
-    this.index = new KeyIndex(this.#options.leafKeys);
-    this.#cache = new ValueCache(this.index, this.#options.cacheBytes);
+    [this.index, this.#cache] = emptyIndex(this.#options);
     this.#rangeDeletions = [];
     this.#saved = undefined;
     this.#pastDamage = undefined;
@@ -135,7 +131,7 @@ export class VersionStore {
     this.#saved = saved;
     this.#rangeDeletions = [...(saved?.rangeDeletions ?? [])];
     const { index } = this;
-    this.#swept = (saved?.versions ?? 0) - index.rows.size;
+    this.#swept = (saved?.versions ?? 0) - index.versions;
     const unsaved = versionsBetween(saved?.entry ?? 0, watermark);
     const ofTables = await this.#store.records
       .verify(unsaved)
@@ -152,11 +148,14 @@ export class VersionStore {
         } catch (error) {
           if (isRange) throw error;
           damage ??= KeychainError.from(error).message;
-          index.add(name, { ...tombstone, revision, index: entry, version: isDeletion ? 0 : 1 }, 0);
+          // The records of a snapshot do not lie in the order of their revisions.
+          const [newest] = index.history(name);
+          const known = { revision: Math.max(revision, newest?.revision ?? 0), index: entry };
+          index.add(name, Figures.of({ ...tombstone, ...known, version: isDeletion ? 0 : 1 }, 0));
           continue;
         }
         if (isRange) this.deleteRange(decodeRangeDeletion(record, entry));
-        else revision = index.rows.revision.of(this.add(name, entry, record, address));
+        else revision = this.add(name, entry, record, address).revision;
       }
     }
     const stored = await this.#store.records.get(tallyKey);
@@ -182,21 +181,22 @@ export class VersionStore {
   }
 
   /** Takes the record of the newest version of a key: at a start, or from a snapshot. */
-  add(name: string, entry: number, record: Uint8Array, address: BlobAddress = 0): Row {
+  add(name: string, entry: number, record: Uint8Array, address: BlobAddress = 0): Figures {
     const { value, createRevision, modRevision, version, lease } = decodeVersion(record, entry);
     const written = { revision: modRevision, index: entry, value, createRevision, version, lease };
-    const row = this.index.add(name, written, record.length);
-    this.index.rows.setAddress(row, address);
+    const figures = Figures.of(written, record.length);
+    figures.address = address;
     // In a full cache each value would only push another one out.
-    if (version > 0 && this.#cache.holdsAll) this.#cache.put(row, record);
-    return row;
+    if (version > 0 && this.#cache.holdsAll) figures.ticket = this.#cache.put(record);
+    this.index.add(name, figures);
+    return figures;
   }
 
   /** The number of versions that a start would read from their records, or skip in the saved index. */
   get unsaved(): number {
     // An index that may lack versions is not saved, so that every start meets the damage.
     if (this.#pastDamage !== undefined) return 0;
-    const [saved, { size }] = [this.#valid, this.index.rows];
+    const [saved, size] = [this.#valid, this.index.versions];
     if (saved === undefined) return size;
     // A start reads the record of each added version, and skips each swept one.
     const added = size - (saved.versions - this.#swept);
@@ -239,12 +239,13 @@ export class VersionStore {
   /** Takes a committed write. Its record went to the log with its block. */
   commit(key: Uint8Array, version: StagedVersion, name = toMapKey(key)): void {
     const { index } = this;
-    if (version.value === undefined && !index.rows.exists(index.newest(name))) return;
+    if (version.value === undefined && index.find(name) === undefined) return;
     const record = recordOf(key, version);
     const pieces = record.pieces?.slice(0, -1) ?? [record.bytes];
-    const row = index.add(name, version, lengthOf(pieces));
-    index.rows.setAddress(row, record.address);
-    if (version.version > 0) this.#cache.put(row, ...pieces);
+    const figures = Figures.of(version, lengthOf(pieces));
+    figures.address = record.address;
+    if (figures.exists) figures.ticket = this.#cache.put(...pieces);
+    index.add(name, figures);
   }
 
   deleteRange(deletion: NameRange & Version): void {
@@ -253,33 +254,36 @@ export class VersionStore {
   }
 
   /** Throws CORRUPT if the record of a version was damaged at the start. */
-  refuseDamaged(name: string, row: Row): void {
-    const { rows } = this.index;
-    if (rows.bytes.of(row) === 0) throw damaged(name, rows.entry.of(row), 'is damaged');
+  refuseDamaged(name: string, version: Figures): void {
+    if (version.isDamaged) throw damaged(name, version.entry, 'is damaged');
   }
 
-  /** The record of a version, if it is in memory. Copy its bytes before anything else is committed or loaded. */
-  cachedRecord(row: Row, start?: number, end?: number): Uint8Array | undefined {
-    const record = this.#cache.find(row, start, end);
+  isCached(ticket: Ticket): boolean {
+    return this.#cache.has(ticket);
+  }
+
+  /** A part of a record, if that is in memory. Copy its bytes before anything else is committed or loaded. */
+  cachedRecord(ticket: Ticket, start: number, end: number): Uint8Array | undefined {
+    const record = this.#cache.find(ticket, start, end);
     if (record !== undefined) this.hits += 1;
     return record;
   }
 
   /** A version with a copy of its value, if the value is in memory. */
-  cachedObject(row: Row): KeyValue | undefined {
-    const { rows } = this.index;
-    const end = valueEndOf(rows.bytes.of(row), rows.lease(row));
-    const value = this.cachedRecord(row, end - rows.valueBytes.of(row), end);
-    return value && rows.describe(row, copyOf(value));
+  cachedObject(version: Figures): KeyValue | undefined {
+    const end = valueEndOf(version.bytes, version.lease);
+    const value = this.cachedRecord(version.ticket, end - version.valueBytes, end);
+    return value && version.describe(copyOf(value));
   }
 
-  async object(name: string, row: Row, purpose: Purpose = 'key'): Promise<KeyValue> {
-    const cached = purpose === 'comparison' ? undefined : this.cachedObject(row);
-    return cached ?? ((await this.load([[name, row]], purpose, decodeVersion))[0] as KeyValue);
+  async object(name: string, version: Figures, purpose: Purpose = 'key'): Promise<KeyValue> {
+    const cached = purpose === 'comparison' ? undefined : this.cachedObject(version);
+    return cached ?? ((await this.load([[name, version]], purpose, decodeVersion))[0] as KeyValue);
   }
 
   async objects(located: readonly Located[], purpose: Purpose): Promise<readonly KeyValue[]> {
-    const cached = purpose === 'comparison' ? [] : located.map(([, row]) => this.cachedObject(row));
+    const cached =
+      purpose === 'comparison' ? [] : located.map(([, each]) => this.cachedObject(each));
     const missing = located.filter((_, at) => cached[at] === undefined);
     const loaded = (await this.load(missing, purpose, decodeVersion)).reverse();
     return located.map((_, at) => cached[at] ?? (loaded.pop() as KeyValue));
@@ -292,24 +296,34 @@ export class VersionStore {
     take: (record: Uint8Array, entry: number, at: number) => T,
   ): Promise<T[]> {
     if (located.length === 0) return [];
-    const { rows } = this.index;
-    const entries = located.map(([, row]) => rows.entry.of(row));
-    const wanted = located.map(([name, row]) => ({
-      key: versionKey(rows.entry.of(row), keyOf(name), false),
-      length: rows.bytes.of(row) + checksumBytes,
-      address: purpose === 'comparison' ? 0 : rows.address(row),
+    const { index } = this;
+    const wanted = located.map(([name, { entry, bytes, address }]) => ({
+      key: versionKey(entry, keyOf(name), false),
+      length: bytes + checksumBytes,
+      address: purpose === 'comparison' ? 0 : address,
     }));
     if (purpose !== 'comparison') this.misses += located.length;
     const records = await this.#read(wanted, purpose === 'list' || purpose === 'snapshot');
-    if (rows !== this.index.rows) throw replaced();
+    if (index !== this.index) throw replaced();
     const isCached = purpose === 'key' || (purpose === 'list' && this.#cache.mayHoldAll);
-    return located.map(([name, row], at) => {
-      const [record, entry = 0] = [records[at], entries[at]];
+    return located.map(([name, { entry, bytes, address }], at) => {
+      const [record, found = 0] = [records[at], wanted[at]?.address];
       if (record === undefined) throw damaged(name, entry, 'is missing');
-      const isSame = rows.entry.of(row) === entry && rows.bytes.of(row) === record.length;
-      if (isSame) rows.setAddress(row, wanted[at]?.address ?? 0);
-      if (isSame && isCached) this.#cache.putMissed(row, record);
+      const isNews = isCached || found !== address;
+      if (isNews && bytes === record.length)
+        this.#remember(name, entry, found, isCached ? record : undefined);
       return take(record, entry, at);
+    });
+  }
+
+  /** Notes where a read has found a version, and caches its record. Meanwhile another read may have done so, or a sweep removed it. */
+  #remember(name: string, entry: number, address: BlobAddress, record?: Uint8Array): void {
+    const cache = this.#cache;
+    this.index.update(name, entry, (version, isNewest) => {
+      version.address = address;
+      if (record === undefined || cache.has(version.ticket)) return;
+      version.ticket = cache.putMissed(record);
+      if (!isNewest) cache.replaced(version.ticket);
     });
   }
 
@@ -364,29 +378,19 @@ export class VersionStore {
     name: string,
     replaced: Version,
   ): KeyValue | undefined | Promise<KeyValue | undefined> {
-    const { rows } = this.index;
-    let row = this.index.newest(name);
-    for (let steps = 0; rows.entry.of(row) > replaced.index; steps += 1) {
-      if (steps === walkMax) return this.#replacedLongAgo(name, replaced);
-      row = rows.previous.of(row);
-    }
-    if (rows.entry.of(row) !== replaced.index) {
+    const version = this.index.writtenBy(name, replaced.index);
+    if (version === undefined) {
       const unreadable = this.whyUnreadable(replaced.revision);
       return unreadable && Promise.reject(unreadable);
     }
-    return this.cachedObject(row) ?? this.object(name, row, 'list');
+    return this.cachedObject(version) ?? this.object(name, version, 'list');
   }
+}
 
-  async #replacedLongAgo(
-    name: string,
-    { index, revision }: Version,
-  ): Promise<KeyValue | undefined> {
-    const key = versionKey(index, fromMapKey(name), false);
-    const [record] = await this.#store.records.getVersions([{ key, length: 0, address: 0 }], false);
-    if (record !== undefined) return decodeVersion(record, index);
-    const row = this.index.find(name, revision);
-    return this.index.rows.entry.of(row) === index ? this.object(name, row, 'list') : undefined;
-  }
+function emptyIndex({ cacheBytes, pageBytes }: VersionStoreOptions): [KeyIndex, ValueCache] {
+  const index = new KeyIndex({ pageBytes, replaced: (ticket) => cache.replaced(ticket) });
+  const cache: ValueCache = new ValueCache(index.live, cacheBytes);
+  return [index, cache];
 }
 
 /** As `fromMapKey`, but cheaper: the bytes lie in Node's pool. */

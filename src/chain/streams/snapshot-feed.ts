@@ -35,8 +35,6 @@ const scannedChunks = 16;
 const scannedRecords = 1_024;
 /** Counting a key takes about as long as sending so many bytes. */
 const countBytes = 16;
-/** A scan remembers its look-ups for this many keys with several records. Each look-up walks all later versions of its key. */
-const rememberedKeys = 65_536;
 
 type Chunks = AsyncIterable<readonly SnapshotRecord[]>;
 
@@ -122,9 +120,9 @@ export class SnapshotFeed {
     for (let from: string | undefined = ''; from !== undefined; await this.#rest()) {
       const range = { from, to: undefined };
       from = undefined;
-      index.scan(range, revision, false, (name) => {
+      index.scan(range, revision, false, (found) => {
         keys += 1;
-        if (keys % sliceKeys === 0) from = `${name}\0`;
+        if (keys % sliceKeys === 0) from = `${found.name}\0`;
         return from === undefined;
       });
     }
@@ -171,9 +169,8 @@ async function* versionsAt(
   const [at, revision] = [entryOf(base), revisionOfBase(base)];
   let { gte, lt } = versionsBetween(0, at.index);
   let found = 0;
-  const shownEntries = new Map<string, number>();
   // The engine reads a page of blob references at a time. Without a limit, the next scan would read most of them again.
-  const meanBytes = (index.bytes + 1) / (index.rows.size + 1);
+  const meanBytes = (index.bytes + 1) / (index.versions + 1);
   const limit = Math.min(scannedRecords, Math.ceil((scannedChunks * chunkBytes) / meanBytes));
   for (let hasMore = true; hasMore; ) {
     const records: SnapshotRecord[] = [];
@@ -184,11 +181,10 @@ async function* versionsAt(
         const { name, entry, isDeletion, isRange } = parseVersionKey(key);
         bytes += sealed.length;
         if (isDeletion || isRange) continue;
-        const shown = shownEntries.get(name) ?? index.rows.entry.of(index.find(name, revision));
-        if (shown === entry) {
-          unseal(key, sealed);
-          records.push(new ScannedRecord(key, sealed));
-        } else shownEntries.set(name, shown);
+        const shown = index.find(name, revision)?.entry;
+        if (shown !== entry) continue;
+        unseal(key, sealed);
+        records.push(new ScannedRecord(key, sealed));
       }
       gte = afterKey(page.at(-1)?.[0] ?? gte);
       scanned += page.length;
@@ -198,7 +194,6 @@ async function* versionsAt(
     // The store has the state at an entry as long as it has the log after that entry.
     refuseDropped(log, at);
     if (index !== versions.index) throw replaced();
-    if (shownEntries.size > rememberedKeys) shownEntries.clear();
     found += records.length;
     yield* inChunks(records, chunkBytes);
   }

@@ -14,7 +14,7 @@ import type { WatchPart } from '../../rpc/streams/watch-parts.js';
 import { revisionOf } from '../ledger/fold.js';
 import { wallOf } from '../ledger/log-time.js';
 import type { NodeState } from '../protocol/state.js';
-import { noRow, type Row } from '../store/key-index.js';
+import type { Figures } from '../store/version-figures.js';
 import type { VersionStore } from '../store/version-store.js';
 import { KeyWatches } from './key-watches.js';
 import { eventBytes, RevisionSize } from './revision-size.js';
@@ -168,12 +168,10 @@ export class Feed {
   /** Bytes of the values that these changes have replaced, if any watch may want them. */
   #previousBytesOf(changes: readonly Change[]): number {
     if (this.watches.withPrevious === 0) return 0;
-    const { rows } = this.#options.history.index;
     let bytes = 0;
     for (const change of changes) {
-      // The look-up passes all later versions of the key.
       if (this.watches.of(change.name).length > 0)
-        bytes += rows.valueBytes.of(this.#replacedRow(change));
+        bytes += this.#replacedVersion(change)?.valueBytes ?? 0;
     }
     return bytes;
   }
@@ -197,9 +195,7 @@ export class Feed {
     const size = new RevisionSize(this.watches, revision);
     for (const change of changes) size.add(change.name, this.#previousBytesOf([change]));
     for (const range of ranges) {
-      await this.#visitDeleted(entry, range, (name, row) =>
-        size.add(name, history.index.rows.valueBytes.of(row)),
-      );
+      await this.#visitDeleted(entry, range, (name, { valueBytes }) => size.add(name, valueBytes));
     }
     const deferred = new Set<ClientWatch>();
     const isReadable =
@@ -218,7 +214,6 @@ export class Feed {
   }
 
   #addDeletions(shares: Shares<Reader>, entry: Envelope, range: DeletedRange): Promise<void> {
-    const { rows } = this.#options.history.index;
     const revision = revisionOf(entry);
     const wanting = new Map<ReadonlySet<ClientWatch>, boolean>();
     const wants = (same: ReadonlySet<ClientWatch>): boolean => {
@@ -227,9 +222,9 @@ export class Feed {
       wanting.set(same, known);
       return known;
     };
-    return this.#visitDeleted(entry, range, (name, row) => {
+    return this.#visitDeleted(entry, range, (name, version) => {
       if (!this.watches.of(name).some(wants)) return;
-      const replaced = { revision: rows.revision.of(row), index: rows.entry.of(row) };
+      const replaced = { revision: version.revision, index: version.entry };
       const write = { key: Buffer.from(name, 'latin1'), existed: true, replaced };
       shares.add({ revision, name, write, entry });
     });
@@ -239,7 +234,7 @@ export class Feed {
   async #visitDeleted(
     entry: Envelope,
     range: DeletedRange,
-    visit: (name: string, row: Row) => void,
+    visit: (name: string, version: Figures) => void,
   ): Promise<void> {
     const { history, log } = this.#options;
     const revision = revisionOf(entry);
@@ -249,8 +244,8 @@ export class Feed {
       if (log.start.index >= entry.index) this.#revision = revision - 1;
       refuseDropped(log, { ...entry, index: entry.index - 1 });
       let visited = 0;
-      history.index.scan({ from, to }, revision - 1, false, (name, row) => {
-        visit(name, row);
+      history.index.scan({ from, to }, revision - 1, false, ({ name, version }) => {
+        visit(name, version);
         from = `${name}\0`;
         visited += 1;
         return visited < deletionsAtOnce;
@@ -329,17 +324,13 @@ export class Feed {
   }
 
   #withPreviousSize(change: Change): KeyChange {
-    const { rows } = this.#options.history.index;
-    const row = this.#replacedRow(change);
-    if (row === noRow) return shownChange(change, this.#traces);
-    const shown = shownChange(change, this.#traces, rows.describe(row));
-    return { ...shown, previousBytes: rows.valueBytes.of(row) };
+    const replaced = this.#replacedVersion(change);
+    const shown = shownChange(change, this.#traces, replaced?.describe());
+    return replaced === undefined ? shown : { ...shown, previousBytes: replaced.valueBytes };
   }
 
-  #replacedRow({ name, write: { replaced } }: Change): Row {
-    return replaced === undefined
-      ? noRow
-      : this.#options.history.index.find(name, replaced.revision);
+  #replacedVersion({ name, write: { replaced } }: Change): Figures | undefined {
+    return replaced && this.#options.history.index.writtenBy(name, replaced.index);
   }
 }
 

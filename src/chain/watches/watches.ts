@@ -21,7 +21,6 @@ import type { ChainInput } from '../protocol/inputs.js';
 import { whyNotPermitted } from '../protocol/permission.js';
 import { isConfirmed, isReplica, isUpToDate, nextTicket } from '../protocol/replica-reads.js';
 import type { NodeState } from '../protocol/state.js';
-import { noRow } from '../store/key-index.js';
 import { CatchUp, compacted } from './catch-up.js';
 import { type ClientWatch, Feed, type FeedOptions, type Reader, type WatchMeter } from './feed.js';
 import { ProgressRequests } from './progress.js';
@@ -321,10 +320,9 @@ export class Watches {
     const { historyFrom, committedUsers } = state.ledger;
     if (committedUsers.standby?.snapshotRevision !== historyFrom) return;
     if (watch.keys.type !== 'key' || watch.next > historyFrom) return;
-    const { rows } = history.index;
-    const row = history.index.find(watch.keys.name, historyFrom);
-    const isIntact = row !== noRow && rows.bytes.of(row) > 0;
-    if (isIntact && rows.revision.of(row) < watch.next) watch.next = historyFrom + 1;
+    const version = history.index.find(watch.keys.name, historyFrom);
+    const isIntact = version !== undefined && !version.isDamaged;
+    if (isIntact && version.revision < watch.next) watch.next = historyFrom + 1;
   }
 
   #refusal(watch: ClientWatch): KeychainError | undefined {

@@ -5,7 +5,6 @@ import {
   valueBytesMaxDefault,
 } from '../../base/limits.js';
 import { memoryBounds } from '../../base/memory-bounds.js';
-import { memoryLimitBytes } from '../../base/process-usage.js';
 import type { Timing } from '../../base/timing.js';
 import { slowMemberMsDefault, timingDefault } from '../../base/timing.js';
 import { comparePaceDefault } from '../../chain/protocol/comparison.js';
@@ -105,11 +104,6 @@ export const limitFlags = {
     parse: wholeNumber(1, txnPartsMax),
   },
 } as const;
-
-/** The history in the index may take this many bytes. */
-export function quarterOfMemory(): number {
-  return Math.floor(memoryLimitBytes() / 4);
-}
 
 export const cacheFlags = {
   '--object-cache-bytes <bytes>': {

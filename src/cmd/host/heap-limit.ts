@@ -4,7 +4,7 @@ import { memoryBytesMin, smallLimitBytes } from '../../base/memory-bounds.js';
 import { memoryLimitBytes } from '../../base/process-usage.js';
 
 /*
- * The index lives in V8's heap. Node derives the heap's limit from the memory of the container or machine, but never sets more than
+ * Leases with their keys, sessions and watches live in V8's heap. Node derives the heap's limit from the memory of the container or machine, but never sets more than
  * 4 GiB, and a running process can't change it. So a process with more memory executes Node again, under the same pid.
  *
  * So does a process with little memory. V8 gives it 1 MiB for young objects, so the objects and buffers of most requests grow old, and

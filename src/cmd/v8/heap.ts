@@ -1,7 +1,6 @@
 import { constants, PerformanceObserver, performance } from 'node:perf_hooks';
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { smallLimitBytes } from '../../base/memory-bounds.js';
 import { systemUsage } from '../../base/process-usage.js';
 
 /*
@@ -39,11 +38,6 @@ const calmGapMs = 60_000;
 const newBufferBytesMax = 12 << 20;
 const pollMs = 20;
 const quietPollsMax = 50;
-/**
- * The same beside a large index, if the memory allows. Buffers that meet two collections grow old, and cause full ones, which visit
- * every key.
- */
-const largeHeapBufferBytesMax = 28 << 20;
 /** A collection for the sake of old buffers needs a heap up to this size, and so many idle milliseconds since the last full one. */
 const smallHeapBytes = 64 << 20;
 const idleMsMin = 10_000;
@@ -200,12 +194,11 @@ function bufferCollector(policy: HeapPolicy): () => void {
   let leastBytes = Number.POSITIVE_INFINITY;
   let quietPolls = 0;
   const poll = (): void => {
-    const { external_memory: bytes, used_heap_size: heapBytes } = getHeapStatistics();
-    const hasLargeHeap = heapBytes > smallHeapBytes && systemUsage.limitBytes > smallLimitBytes;
+    const { external_memory: bytes } = getHeapStatistics();
     // V8 frees the buffers in another thread, so the result of a collection shows only at a later poll.
     leastBytes = Math.min(leastBytes, bytes);
     quietPolls += 1;
-    if (bytes - leastBytes > (hasLargeHeap ? largeHeapBufferBytesMax : newBufferBytesMax)) {
+    if (bytes - leastBytes > newBufferBytesMax) {
       if (!policy.mayCollect(freeMemoryBytes())) return;
       collect('young');
       [leastBytes, quietPolls] = [bytes, 0];

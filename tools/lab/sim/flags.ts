@@ -121,7 +121,7 @@ export class Flags {
         limits: limitsOf(this.#options),
         // Some nodes keep nothing in memory, some the newest two or three objects, some all.
         objectCacheBytes: random.pick([0, 1_200, 1 << 20]),
-        indexLeafKeys: random.pick([2, 5, 256]),
+        indexPageBytes: random.pick([48, 256, 4_096]),
         compaction: this.#compaction,
         compare: this.#compare,
         archive: this.#options.archive?.configOf(process, cluster),

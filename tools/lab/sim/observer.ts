@@ -88,7 +88,7 @@ export class ProcessObserver implements RoleObserver {
     return (handle) => {
       if (this.#process.isDead) return;
       const { unsaved, index } = handle.versions;
-      if (unsaved < index.rows.size) this.#cluster.coverage.count('started from a saved index');
+      if (unsaved < index.versions) this.#cluster.coverage.count('started from a saved index');
       node.log = log;
       node.records = records;
       this.#watchNode(node, handle, held);

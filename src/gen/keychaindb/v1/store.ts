@@ -45,9 +45,12 @@ export interface SavedIndex {
   readonly sweptThrough: number;
 }
 
-/** Versions in the order of their keys, and those of one key oldest first. */
+/** Versions in the order of their keys, in one of two forms. */
 export interface IndexChunk {
+  /** Releases 0.4.0 and 0.5.0 wrote these, and those of one key oldest first. */
   readonly versions: readonly IndexedVersion[];
+  /** As in a page of the index (src/chain/store/index-page.ts). */
+  readonly entries: Uint8Array;
 }
 
 export interface IndexedVersion {
@@ -352,13 +355,16 @@ export const SavedIndex: MessageFns<SavedIndex> = {
 };
 
 function createBaseIndexChunk(): IndexChunk {
-  return { versions: [] };
+  return { versions: [], entries: noBytes };
 }
 
 export const IndexChunk: MessageFns<IndexChunk> = {
   encode(message: IndexChunk, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.versions) {
       IndexedVersion.encode(v!, writer.fork(10)).join();
+    }
+    if (message.entries.length !== 0) {
+      writer.bytes(18, message.entries);
     }
     return writer;
   },
@@ -382,6 +388,14 @@ export const IndexChunk: MessageFns<IndexChunk> = {
             }
 
             message.versions.push(IndexedVersion.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.entries = reader.bytes();
             continue;
           }
         }

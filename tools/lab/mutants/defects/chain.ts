@@ -468,8 +468,8 @@ export const chain: readonly Mutant[] = [
     'a range shows objects that are newer than its state',
     'R20',
     'chain/store/key-index.ts',
-    'while (rows.revision.of(row) > revision) row = rows.previous.of(row);',
-    'while (rows.revision.of(row) > revision + 1) row = rows.previous.of(row);',
+    'if (version.revision <= revision) return',
+    'if (version.revision <= revision + 1) return',
   ),
   {
     name: 'a state from before history begins is answered',

@@ -47,8 +47,8 @@ export const standby: readonly Mutant[] = [
     'standby: a watch skips a change from before the snapshot',
     'M1',
     'chain/watches/watches.ts',
-    'rows.revision.of(row) < watch.next',
-    'rows.revision.of(row) <= watch.next',
+    'version.revision < watch.next',
+    'version.revision <= watch.next',
   ),
   one(
     'move: a series deletes a key that it has put',
