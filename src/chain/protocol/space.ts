@@ -147,10 +147,14 @@ function bytesAddedBy(record: LogRecord): number {
   return bytes;
 }
 
+/** Bytes of writes that the quota and the disk of this node still take. */
+export function bytesLeft({ space, ledger }: NodeState): number {
+  return Math.min(space.quotaLimit - ledger.bytes, (space.diskRoomBytes ?? Infinity) / 2);
+}
+
 /** Is space so short at this node that it should free what it can after each compaction, however little? */
-export function isTight({ space, ledger }: NodeState): boolean {
-  const left = Math.min(space.quotaLimit - ledger.bytes, (space.diskRoomBytes ?? Infinity) / 2);
-  return left < stagedBytesMax;
+export function isTight(state: NodeState): boolean {
+  return bytesLeft(state) < stagedBytesMax;
 }
 
 export type SpaceReport = Pick<

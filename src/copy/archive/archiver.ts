@@ -2,8 +2,6 @@ import { type Cancel, type Clock, every } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
 import { RareNotice } from '../../base/rare-notice.js';
-import { fillOf } from '../../chain/protocol/retention.js';
-import { isTight } from '../../chain/protocol/space.js';
 import {
   type ArchiveProgressResponse,
   ArchiveService,
@@ -19,6 +17,7 @@ import type { Network } from '../../rpc/network.js';
 import type { Logger } from '../../telemetry/log.js';
 import type { Metrics, MetricTable } from '../../telemetry/metrics.js';
 import { ArchiveMemory } from './archive-memory.js';
+import { HeldHistory } from './held-history.js';
 import { timelineOf } from './layout.js';
 import { Shipper } from './shipper.js';
 import { isTail, type ShippingParts } from './shipping.js';
@@ -44,6 +43,7 @@ const othersMs = 600_000;
 interface Following {
   readonly parts: ShippingParts;
   readonly standby: Standby;
+  readonly held: HeldHistory;
   readonly cancel: Cancel;
 }
 
@@ -127,9 +127,13 @@ export class Archiver {
     );
     const parts = { ...this.#config, node, log: store.log, memory, clock, random, failed };
     const standby = new Standby(parts, this.#ask);
-    this.#following = { parts, standby, cancel: every(clock, tickMs, () => this.#tick()) };
-    node.versions.holds.ofArchive = () =>
-      mayHold(node) ? this.#heldRevision(node, standby) : Infinity;
+    const held = new HeldHistory(node);
+    this.#following = { parts, standby, held, cancel: every(clock, tickMs, () => this.#tick()) };
+    node.versions.holds.ofArchive = () => {
+      const needed = this.#neededRevision(node, standby);
+      // Entries that change no key share the revision of the one before.
+      return held.mayHold(needed) ? needed - 1 : Infinity;
+    };
   }
 
   /** Call this before the incarnation closes. `flushes`: the process is stopping. */
@@ -150,7 +154,8 @@ export class Archiver {
 
   #tick(): void {
     if (this.#following === undefined) return;
-    const { parts, standby } = this.#following;
+    const { parts, standby, held } = this.#following;
+    held.tick();
     const { state } = parts.node;
     // A tail that has left the chain ships its last commits: the others may be stopping, too.
     if (!state.authority && !state.removed) this.#stopShipper();
@@ -164,15 +169,14 @@ export class Archiver {
     standby.loops.tick();
   }
 
-  /** Compaction keeps the states from this revision on. */
-  #heldRevision({ state }: ShippingParts['node'], { progress }: Standby): number {
+  /** The archive needs the states from this revision on. */
+  #neededRevision({ state }: ShippingParts['node'], { progress }: Standby): number {
     const shipper = this.#shipper;
     const isUnheard = progress?.hasArchive === false || (state.seen?.records ?? 0) < progressLevel;
     if (shipper === undefined && isUnheard) return Infinity;
     const { index = -1, revision = 0 } = (shipper ?? progress)?.archived ?? {};
     const ofLog = index < state.ledger.watermark.index ? revision : Infinity;
-    // Entries that change no key share the revision of the one before.
-    return Math.min(ofLog, shipper?.snapshotRevision ?? Infinity) - 1;
+    return Math.min(ofLog, shipper?.snapshotRevision ?? Infinity);
   }
 
   async #progress(): Promise<ArchiveProgressResponse> {
@@ -239,13 +243,4 @@ export class Archiver {
     if (stopping !== undefined) this.#stopped = this.#stopped.then(() => stopping);
     this.#shipper = undefined;
   }
-}
-
-/** Old versions may take half of the space that the live data leaves. Long before they cost a write, the archive gets a gap instead. */
-function mayHold({ state, versions }: ShippingParts['node']): boolean {
-  const { diskRoomBytes = Infinity, reading } = state.space;
-  const { bytes, live } = versions.index;
-  const heldMax = Math.min(((state.bounds.quotaBytes ?? Infinity) - live.bytes) / 2, diskRoomBytes);
-  const isShort = isTight(state) || bytes - live.bytes > heldMax || reading.isHeapFull;
-  return !(isShort || fillOf(state) > 1);
 }

@@ -122,13 +122,48 @@ t.test('a compaction waits for a short outage', async (t) => {
   t.ok((it.tail.log?.start.index ?? 0) >= 3, 'then it frees the log');
 });
 
+const kibs = (count: number): string => 'v'.repeat(count * 1_024);
+
 t.test('a quota goes before the archive', async (t) => {
-  const it = await ArchivedCluster.start({ bounds: { quotaBytes: 1 << 20 } });
+  const it = await ArchivedCluster.start({ bounds: { quotaBytes: 128 << 10 } });
   it.archive.faultOf = () => 'fails';
-  for (const key of 'abcd') await it.put(key);
+  for (let n = 0; n < 12; n += 1) await it.put('a', kibs(7.5));
   await it.compact();
-  t.ok((it.tail.log?.start.index ?? 0) >= 3);
+  t.ok((it.tail.log?.start.index ?? 0) >= 11);
 });
+
+/** The keys that get 7.5 KiB before a snapshot begins, and those that get 2.5 KiB while it hangs. The quota has 128 KiB. */
+const crowded = {
+  'live data': ['abcdefghij', 'zzz'],
+  'history from before the snapshot': ['aaaaaaaaaaaa', 'zzz'],
+  'so much live data that writes are refused': ['abcdefghijklmnopq', ''],
+} as const;
+
+for (const [what, [before, during]] of Object.entries(crowded)) {
+  t.test(`a slow snapshot outlasts a compaction, if the quota is taken by ${what}`, async (t) => {
+    const bounds = { quotaBytes: 128 << 10 };
+    const it = await ArchivedCluster.start({ bounds, objectBytes: 1, snapshotMs: 5_000 });
+    const remove = (key: string): Promise<number> =>
+      it.write((request) => ({ $case: 'delete', value: { key: Buffer.from(key), request } }));
+    await it.ship('x', 'y');
+    for (const key of before) await it.put(key, kibs(7.5));
+    await it.pass(5_000);
+    if (during === '') await t.rejects(it.put('more', kibs(7.5)), /reached the quota/);
+    const snapshots = it.names('/end-').length;
+    it.archive.faultOf = (_, name) => (name.includes('/snapshots/') ? 'hangs' : undefined);
+    await remove('x');
+    const index = it.tail.node?.state.ledger.watermark.index ?? 0;
+    await it.pass(200);
+    for (const key of during) await it.put(key, kibs(2.5));
+    await remove('y');
+    await it.archived();
+    await it.compact();
+    t.ok((it.tail.log?.start.index ?? Infinity) <= index, 'the state of the snapshot is kept');
+    it.archive.heal();
+    await it.until(() => it.names('/end-').length > snapshots);
+    t.match((await it.timeline()).snapshots[snapshots], { index });
+  });
+}
 
 t.test('a long outage fills no disk: compaction overtakes it, and leaves a gap', async (t) => {
   const it = await ArchivedCluster.start({ bounds: { entriesMax: 40 } });

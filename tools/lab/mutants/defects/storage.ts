@@ -257,8 +257,8 @@ export const log: readonly Mutant[] = [
     'space: a node with little room frees no more than others',
     'R31',
     'chain/protocol/space.ts',
-    'return left < stagedBytesMax;',
-    'return left < 0;',
+    'return bytesLeft(state) < stagedBytesMax;',
+    'return bytesLeft(state) < 0;',
   ),
   one(
     'space: a member gets no time to free its disk',
