@@ -43,11 +43,11 @@ export class MessageReader {
   }
 
   uint64(): bigint | string {
-    return this.#byLibrary((reader) => reader.uint64());
+    return this.#decimal(36) ?? this.#byLibrary((reader) => reader.uint64());
   }
 
   int64(): bigint | string {
-    return this.#byLibrary((reader) => reader.int64());
+    return this.#decimal(35) ?? this.#byLibrary((reader) => reader.int64());
   }
 
   fixed32(): number {
@@ -129,6 +129,24 @@ export class MessageReader {
     }
     const large = Number(this.int64());
     return Math.max(Number.MIN_SAFE_INTEGER, Math.min(large, Number.MAX_SAFE_INTEGER));
+  }
+
+  /** Reads an id as decimal text. Undefined: it is invalid, or has more bits above the lowest 28, and nothing was read. */
+  #decimal(highBits: number): string | undefined {
+    let [high, low, factor] = [0, 0, 1];
+    for (let at = this.pos; at < this.len && at < this.pos + 10; at += 1) {
+      const byte = this.buf[at] ?? 0;
+      if (at - this.pos < 4) low |= (byte & 0x7f) << (7 * (at - this.pos));
+      else [high, factor] = [high + (byte & 0x7f) * factor, factor * 0x80];
+      if (byte >= 0x80) continue;
+      if (high >= 2 ** highBits) return undefined;
+      this.pos = at + 1;
+      // A long division by a million: every term is exact in a double.
+      const rest = (high % 1e6) * 2 ** 28 + low;
+      const millions = Math.floor(high / 1e6) * 2 ** 28 + Math.floor(rest / 1e6);
+      return millions === 0 ? String(rest) : millions + String(1e6 + (rest % 1e6)).slice(1);
+    }
+    return undefined;
   }
 
   /** Returns the position before. */

@@ -3,6 +3,8 @@ import { allocate, lengthOf, partOf } from './bytes.js';
 
 /** Bytes of a tag and a varint, at most. */
 const numberBytesMax = 15;
+/** Of the largest uint64. */
+const digitsMax = 20;
 /** Up to this length, a loop copies ASCII text faster than a call into Node. */
 const shortTextMax = 32;
 /** From this length on, bytes are copied only once, into the finished message. Shorter ones move at each `join` around them. */
@@ -27,8 +29,9 @@ export class MessageWriter {
   #deferredBytes = 0;
 
   uint64(tag: number, value: number | string): this {
+    if (typeof value === 'string' && this.#decimal(tag, value)) return this;
     if (typeof value !== 'number' || value < 0 || !Number.isSafeInteger(value)) {
-      return this.#field(tag, varintOf(value));
+      return this.#field(tag, new BinaryWriter().uint64(value).finish());
     }
     if (this.#end + numberBytesMax > this.#bytes.length) this.#grow(numberBytesMax);
     const bytes = this.#bytes;
@@ -176,6 +179,28 @@ export class MessageWriter {
     return pieces;
   }
 
+  /** Writes an id of 64 bits, which is decimal text. False: the text is no such number, and nothing was written. */
+  #decimal(tag: number, text: string): boolean {
+    if (text.length === 0 || text.length > digitsMax) return false;
+    // Each part is exact in a double. The lower one is that of the varint's first four bytes.
+    let [high, low] = [0, 0];
+    for (let at = 0; at < text.length; at += 1) {
+      const digit = text.charCodeAt(at) - 0x30;
+      if (digit < 0 || digit > 9) return false;
+      const sum = 10 * low + digit;
+      high = 10 * high + (sum >>> 28);
+      low = sum & 0xfff_ffff;
+    }
+    if (high >= 2 ** 36) return false;
+    if (high === 0) this.uint64(tag, low);
+    else {
+      // The 29th bit sets the continuation bit of the first four bytes. The upper part overwrites the fifth.
+      this.uint64(tag, low + 2 ** 28).#end -= 1;
+      this.uint64(0, high);
+    }
+    return true;
+  }
+
   /** Fills the target from its end, and empties the writer. */
   #moveTo<Target extends Uint8Array>(target: Target): Target {
     while (this.#deferredBytes > 0) {
@@ -205,20 +230,6 @@ export class MessageWriter {
 const eightBytes = new Uint8Array(8);
 const fourBytes = eightBytes.subarray(0, 4);
 const scratch = new DataView(eightBytes.buffer);
-
-/** Ids of 64 bits are decimal text, and every answer of etcd's API has the same few. */
-const varints = new Map<number | string, Uint8Array>();
-const varintsMax = 256;
-
-function varintOf(value: number | string): Uint8Array {
-  let bytes = varints.get(value);
-  if (bytes === undefined) {
-    if (varints.size >= varintsMax) varints.clear();
-    bytes = new BinaryWriter().uint64(value).finish();
-    varints.set(value, bytes);
-  }
-  return bytes;
-}
 
 export interface Encoder<Message> {
   encode(message: Message, writer: MessageWriter): MessageWriter;

@@ -23,6 +23,31 @@ t.test(
   },
 );
 
+t.test('an id of 64 bits is written and read as the library does', async (t) => {
+  const edges = Array.from({ length: 65 }, (_, bit) => 2n ** BigInt(bit) - 1n);
+  const ids = fc.oneof(
+    fc.constantFrom(...edges, 10n ** 6n, 10n ** 19n, 2n ** 28n, 2n ** 63n),
+    fc.bigInt(0n, 2n ** 64n - 1n),
+  );
+  const isSame = (id: bigint): boolean => {
+    const theirs = new BinaryWriter().uint32(8).uint64(id).finish();
+    const [unsigned, signed] = [
+      new MessageReader(theirs.subarray(1)),
+      new MessageReader(theirs.subarray(1)),
+    ];
+    return (
+      Buffer.compare(new MessageWriter().uint64(8, String(id)).finish(), theirs) === 0 &&
+      String(unsigned.uint64()) === String(id) &&
+      String(signed.int64()) === String(BigInt.asIntN(64, id)) &&
+      [unsigned, signed].every(({ pos, len }) => pos === len)
+    );
+  };
+  t.doesNotThrow(() => fc.assert(fc.property(ids, isSame), { numRuns: 5_000 }));
+  for (const text of [String(2n ** 64n), '9'.repeat(21), '1x', '-1'])
+    t.throws(() => new MessageWriter().uint64(8, text), text);
+  t.throws(() => new MessageReader(Uint8Array.of(0x80, 0x80)).uint64(), 'a truncated one');
+});
+
 t.test('a uint64 that is too large for a number, or ends too early, is refused', async (t) => {
   const large = new BinaryWriter().uint64(2n ** 53n).finish();
   t.throws(() => new MessageReader(large).uint64Number(), RangeError);

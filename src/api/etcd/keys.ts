@@ -66,12 +66,13 @@ export function ownLease(id: string): string | undefined {
   return id.startsWith('-') ? String(BigInt.asUintN(64, BigInt(id))) : id;
 }
 
-/** Ids of fewer digits have less than 63 bits. */
-const longIdDigits = 19;
+const signedMax = String(2n ** 63n - 1n);
 
 export function etcdLease(id: string | undefined): string {
   if (id === undefined) return '0';
-  return id.length < longIdDigits ? id : String(BigInt.asIntN(64, BigInt(id)));
+  const isPositive =
+    id.length < signedMax.length || (id.length === signedMax.length && id <= signedMax);
+  return isPositive ? id : String(BigInt.asIntN(64, BigInt(id)));
 }
 
 /** The first page of all keys, as of the newest revision. */
