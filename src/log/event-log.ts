@@ -195,6 +195,11 @@ export class EventLog {
     return block !== undefined && block.previous.index < index ? block : undefined;
   }
 
+  /** The block with the entry at this index, durable or not, if it is among the newest ones, which are in memory. */
+  recentBlockOf(index: number): LogBlock | undefined {
+    return index > this.#start.index ? this.#recent.after(index - 1) : undefined;
+  }
+
   /** The next blocks after an entry, through an index, as the disk has them; none if there are none. Throws CORRUPT and BlocksDropped. */
   async readFromDisk(after: EntryId, through: number, limit = readBlocksMax): Promise<LogBlock[]> {
     const blocks = await this.#readBlocks(after.index, () => through, limit);

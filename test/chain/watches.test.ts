@@ -2,6 +2,7 @@ import t from 'tap';
 import { clientSilenceMs } from '../../src/base/timing.js';
 import { commitThrough } from '../../src/chain/ledger/fold.js';
 import { StandbyMode } from '../../src/gen/keychaindb/v1/auth.js';
+import { recentBlocksMax } from '../../src/log/recent-blocks.js';
 import { addUser, enable, grantRole, usersAfter } from '../model/auth/support.js';
 import { settled } from '../support/manual-clock.js';
 import { timing } from '../support/pure-cluster.js';
@@ -24,6 +25,40 @@ t.test(
     node.write('a', 'kept');
     await node.commit();
     t.same(client.told(), ['2 a=kept']);
+  },
+);
+
+t.test(
+  'a watch from a moment ago is told from memory, and an older one from the disk',
+  async (t) => {
+    const node = await openNode();
+    for (let n = 0; n < recentBlocksMax; n += 1) node.write('old', `${n}`);
+    await node.commit();
+    const first = node.state.ledger.committedRevision + 1;
+    node.writeAll([
+      ['a', '1'],
+      ['a', '2'],
+    ]);
+    // These entries change no key.
+    for (let n = 0; n < 3; n += 1) node.write('absent');
+    node.write('a', '3');
+    await node.commit();
+    node.write('a', 'cut');
+    await node.sync();
+    node.cut();
+    const searches = t.capture(node.log, 'blockOf', node.log.blockOf);
+    const all = [1, 2, 3].map((n) => `${first + n - 1} a=${n}`);
+    for (const skipped of [0, 1, 2]) {
+      const client = streamAt(node);
+      await client.start({ revision: first + skipped });
+      t.same(client.told(), all.slice(skipped));
+    }
+    t.equal(searches.calls.length, 0);
+    const client = streamAt(node);
+    await client.start({ revision: 2, key: Buffer.from('a') });
+    for (let turn = 0; turn < 10; turn += 1) await node.clock.pass(1).then(quiet);
+    t.same(client.told(), all);
+    t.ok(searches.calls.length > 0);
   },
 );
 

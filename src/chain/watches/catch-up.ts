@@ -1,5 +1,5 @@
 import { KeychainError } from '../../base/errors.js';
-import type { EntryId } from '../../gen/keychaindb/v1/log.js';
+import type { EntryId, Envelope } from '../../gen/keychaindb/v1/log.js';
 import type { EventLog } from '../../log/event-log.js';
 import { revisionBefore } from '../ledger/fold.js';
 import type { Ledger } from '../ledger/ledger.js';
@@ -85,6 +85,8 @@ export class CatchUp {
       if (postponed?.revision === next && postponed.after.index >= start.index)
         return feedFrom(postponed.after, next - 1);
     }
+    const recent = this.#recentEntryBefore(next);
+    if (recent !== undefined) return feedFrom(recent, next - 1);
     try {
       const { watermark, synced, committedRevision } = state.ledger;
       // A replica commits before it syncs, and the search reads the disk.
@@ -106,6 +108,18 @@ export class CatchUp {
       failed(error);
     }
     return undefined;
+  }
+
+  /** The end of a block shortly before the entry of this revision, if memory has the blocks from there on. */
+  #recentEntryBefore(revision: number): EntryId | undefined {
+    const { log, state } = this.#options;
+    const { watermark, synced, committedRevision } = state.ledger;
+    // An entry raises the revision by one at most (R19), so the entry is no later than this one.
+    const latest = watermark.index - Math.max(0, committedRevision - revision);
+    let block = latest <= synced.index ? log.recentBlockOf(latest) : undefined;
+    while (block !== undefined && revisionBefore(block.entries[0] as Envelope) >= revision)
+      block = log.recentBlockOf(block.previous.index);
+    return block?.previous;
   }
 
   #refuseBefore(revision: number): void {
