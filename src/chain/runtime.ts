@@ -1,7 +1,7 @@
 import type { Observable, Subscription } from 'rxjs';
 import { noBytes } from '../base/bytes.js';
 import type { Clock } from '../base/clock.js';
-import { KeychainError } from '../base/errors.js';
+import { KeychainError, reasonStatus } from '../base/errors.js';
 import { objectCacheBytesDefault } from '../base/limits.js';
 import { cacheShrinksShare } from '../base/memory-bounds.js';
 import { heapFullShare, heldShare, type ProcessUsage } from '../base/process-usage.js';
@@ -41,7 +41,8 @@ import { Tickets } from '../model/auth/tickets.js';
 import { tokenTtlMsDefault } from '../model/auth/token.js';
 import type { OperationLimits } from '../model/operations/limits.js';
 import { whyNotCertified } from '../model/operations/login.js';
-import { validateOperation } from '../model/operations/lookup.js';
+import { validateOperation, verbOf } from '../model/operations/lookup.js';
+import type { Answer } from '../model/operations/operation.js';
 import { nodePolicy, OperationStream } from '../rpc/operation-stream.js';
 import type { Acceptor, Channel, ChannelHandler, Dialer } from '../rpc/streams/channel.js';
 import { Keepalive } from '../rpc/streams/keepalive.js';
@@ -62,7 +63,7 @@ import { type Remembered, startState } from './protocol/start.js';
 import type { NodeIdentity, NodeState } from './protocol/state.js';
 import { mayPeerShow } from './protocol/views.js';
 import { type SenderOf, sendersAt } from './requests/authors.js';
-import { type Pending, PendingRequests } from './requests/pending.js';
+import { type Pending, PendingRequests, resultOf } from './requests/pending.js';
 import { Reads } from './requests/reads.js';
 import { Writes } from './requests/writes.js';
 import { Compaction, type CompactionOptions, compactionDefault } from './store/compaction.js';
@@ -555,6 +556,28 @@ export class NodeHandle {
   /** Runs one operation; `timeoutMs` counts from now. Never rejects. */
   execute(operation: Operation, sender?: Author): Promise<OperationResult> {
     return new Promise((resolve) => this.#execute([operation], resolve, {}, () => sender));
+  }
+
+  /** Answers a valid read in this turn, for the proxy of this process. Undefined: the read must be sent to this node as any other. */
+  readNow(operation: Operation): OperationResult | undefined {
+    const { lastTick } = this.state;
+    const reading = this.#clusterClock.read();
+    // After a suspension the core must first hear of it (R4).
+    if (!this.#loop.isIdle || (lastTick && haveParted(lastTick, reading))) return undefined;
+    let answer: Answer | KeychainError | undefined;
+    this.#loop.guarded(() => {
+      answer = this.#reads.answerNow(operation, reading.now);
+    });
+    if (answer === undefined) return undefined;
+    const reason = answer instanceof KeychainError ? answer.reason : '';
+    const ms = this.#now() - reading.now;
+    this.#meter.requests.observe(verbOf(operation), reasonStatus(reason), reason, ms);
+    return { id: operation.id, result: resultOf(answer) };
+  }
+
+  /** For the simulator and tests. */
+  get readsAnsweredNow(): number {
+    return this.#reads.answeredNow;
   }
 
   /** @param peer the address of the other end */

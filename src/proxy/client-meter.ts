@@ -181,10 +181,12 @@ export class ClientMeter {
     };
     const run: UnaryMethod['run'] = (call, request) => {
       const sum = emptySum(clock.monotonic());
-      const end = (): void => ended(call, sum);
       call.sum = sum;
       const response = method.run(call, request);
-      Promise.resolve(response).then(end, end);
+      if (response instanceof Promise) {
+        const end = (): void => ended(call, sum);
+        response.then(end, end);
+      } else ended(call, sum);
       return response;
     };
     return { ...method, run };

@@ -9,7 +9,7 @@ import { isCostly, isRead, valueBytesOf } from '../model/operations/lookup.js';
 import type { Verb } from '../model/operations/operation.js';
 import { callerWaits } from '../rpc/call.js';
 import { errorResult } from '../rpc/streams/operation-error.js';
-import { AdmissionWindow, type WindowLimits } from './admission-window.js';
+import { AdmissionWindow, type Period, type WindowLimits } from './admission-window.js';
 
 /*
  * Clients take turns. Behind this queue all work is first come, first served: at the proxy, on the streams and at the nodes. So the
@@ -148,6 +148,8 @@ export class FairQueue {
     costlyRead: new Lane(costly),
     costlyWrite: new Lane(costly),
   };
+  /** The reads that `executeNow` has run in this turn of the event loop. */
+  readonly #ofThisTurn: { readonly flow: Flow; readonly period: Period }[] = [];
   #cancelTick: Cancel | undefined;
   #isClosed = false;
   /** Monotonic milliseconds of the last modest request. */
@@ -186,6 +188,38 @@ export class FairQueue {
       this.#planTick();
     });
   }
+
+  /**
+   * Runs a read of one key that ends in this turn of the event loop, if it need not wait here. The read counts in the window until the
+   * turn is over, so a flood of such reads queues up as any other.
+   * @param run returns undefined if the read can't end now
+   */
+  executeNow(
+    connection: object,
+    run: (now: number) => OperationResult | undefined,
+  ): OperationResult | undefined {
+    const { clock } = this.#options;
+    const lane = this.#lanes.read;
+    const now = clock.monotonic();
+    const flow = lane.flowOf(connection);
+    if (!this.#isFree(lane, flow, now)) return undefined;
+    const result = run(now);
+    if (result === undefined) return undefined;
+    flow.beganModestly = flow.isModest(now);
+    flow.wasLarge = false;
+    flow.running += 1;
+    if (this.#ofThisTurn.push({ flow, period: lane.window.take(now) }) === 1)
+      clock.soon(this.#endTurn);
+    return result;
+  }
+
+  readonly #endTurn = (): void => {
+    const lane = this.#lanes.read;
+    const now = this.#options.clock.monotonic();
+    for (const { flow, period } of this.#ofThisTurn) this.#end(lane, flow, period, now);
+    this.#ofThisTurn.length = 0;
+    if (lane.backlog.size > 0) this.#startWaiting(lane, now);
+  };
 
   /** Lets all operations run, now and later: the process is about to stop. */
   close(): void {
@@ -230,20 +264,24 @@ export class FairQueue {
     const result = run(operation);
     void result.then(({ result, withheldBytes = 0 }) => {
       const endedAt = this.#options.clock.monotonic();
-      flow.running -= 1;
+      this.#end(lane, flow, period, endedAt);
       flow.usedMs += endedAt - now;
-      flow.endedAt = endedAt;
-      if (flow.beganModestly) this.#modestAt = endedAt;
       flow.wasLarge =
         (result?.$case === 'get' ? result.value.value.length : withheldBytes) > cheapBytesMax;
       flow.wasShort = isShortRange(result);
-      lane.window.release(period);
       if (!lane.isCheap && heldShare(this.#options.usage) > requestsWaitShare)
         lane.window.minimize();
       else if (result?.$case !== 'error') lane.window.adapt(endedAt - now, lane.backlog.size > 0);
       if (lane.backlog.size > 0) this.#startWaiting(lane, endedAt);
     });
     return result;
+  }
+
+  #end(lane: Lane, flow: Flow, period: Period, now: number): void {
+    flow.running -= 1;
+    flow.endedAt = now;
+    if (flow.beganModestly) this.#modestAt = now;
+    lane.window.release(period);
   }
 
   #startWaiting(lane: Lane, now: number): void {

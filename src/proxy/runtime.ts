@@ -26,7 +26,13 @@ import type { RelayRequest } from '../gen/keychaindb/v1/server.js';
 import { Loop } from '../log/loop/loop.js';
 import type { OfKind, Subscribers } from '../log/loop/subscribers.js';
 import type { OperationLimits } from '../model/operations/limits.js';
-import { isLocalRead, isRead, memberOf, validateOperation } from '../model/operations/lookup.js';
+import {
+  isKeyRead,
+  isLocalRead,
+  isRead,
+  memberOf,
+  validateOperation,
+} from '../model/operations/lookup.js';
 import { isShort } from '../model/view.js';
 import { type Connection, callerWaits, senderAt } from '../rpc/call.js';
 import type { Edge } from '../rpc/operations.js';
@@ -41,7 +47,7 @@ import { Logins, type Resend } from './login/logins.js';
 import type { NodeLinkOptions } from './node-link.js';
 import { RecentAnswers } from './recent-answers.js';
 import { RoutedLink, throughRelays } from './relay.js';
-import { isSameCluster, step } from './routing/core.js';
+import { goesNear, isSameCluster, step } from './routing/core.js';
 import { drainMs, shortMs, tickMs } from './routing/limits.js';
 import {
   initialState,
@@ -51,7 +57,7 @@ import {
   type ProxyInput,
   type ProxyState,
 } from './routing/state.js';
-import { type Caller, type ProxyTelemetry, ProxyTracing } from './tracing.js';
+import { type Asking, type Caller, type ProxyTelemetry, ProxyTracing } from './tracing.js';
 
 export interface ProxyOptions {
   readonly id: string;
@@ -64,6 +70,8 @@ export interface ProxyOptions {
   readonly relays?: Dialer<RelayRequest, SessionResponse>;
   /** The node in the same process. */
   readonly near?: NodePlace;
+  /** Asks that node by a call. Undefined: it can't answer in this turn. */
+  readonly readNear?: ((operation: Operation) => OperationResult | undefined) | undefined;
   /** Does that node serve, or is it a spare that is current? */
   readonly nearReady$?: Observable<boolean> | undefined;
   /** Its watermark; undefined while it does not serve (R15). */
@@ -95,6 +103,8 @@ export interface ProxyHandle {
    * The operations of clients take turns.
    */
   execute(operation: Operation, edge?: Edge): Promise<OperationResult>;
+  /** The result of a clean read of one key, from the node in this process. Undefined: nothing has happened, and `execute` must run it. */
+  executeNow(operation: Operation, edge?: Edge): OperationResult | undefined;
   readonly queue: Pick<FairQueue, 'bytes' | 'limit'>;
   /** For /metrics; nobody outside the room changes it. */
   readonly state: ProxyState;
@@ -236,9 +246,35 @@ class RunningProxy implements ProxyHandle {
   }
 
   execute(given: Operation, edge: Edge = 'grpc'): Promise<OperationResult> {
+    const result = this.executeNow(given, edge);
+    if (result !== undefined) return Promise.resolve(result);
     const run = (asked: Operation): Promise<OperationResult> =>
       this.logins.execute(withoutBadTrace(asked), edge);
     return typeof edge === 'string' ? run(given) : this.queue.execute(edge.connection, given, run);
+  }
+
+  executeNow(given: Operation, edge: Edge = 'grpc'): OperationResult | undefined {
+    const { operation } = given;
+    if (this.#options.readNear === undefined || this.#closing !== undefined) return undefined;
+    if (!isKeyRead(operation) || !goesNear(this.state, operation)) return undefined;
+    const asked = withoutBadTrace(given);
+    // The spans of a recorded read are made on its way through the cores.
+    if (this.#tracing?.wouldRecord(asked) === true) return undefined;
+    if (validateOperation(asked, this.#options.limits) !== undefined) return undefined;
+    if (typeof edge === 'string') return this.#readNear(asked, edge, this.#clock.monotonic());
+    return this.queue.executeNow(edge.connection, (now) => this.#readNear(asked, edge, now));
+  }
+
+  #readNear(asked: Operation, edge: Edge, beganAt: number): OperationResult | undefined {
+    const sent = this.logins.withToken(asked);
+    const result = this.#options.readNear?.(sent);
+    if (result === undefined) return undefined;
+    const operation = this.#tracing?.begin(sent) ?? sent;
+    this.#report(
+      { operation, edge, beganAt, parent: sent.trace, request: undefined, attempts: 1 },
+      result,
+    );
+    return result;
   }
 
   #route(
@@ -345,11 +381,13 @@ class RunningProxy implements ProxyHandle {
   #finish(caller: Caller, result: OperationResult): void {
     caller.answer(result);
     // Without the value this is no final answer: the caller asks again, and only that answer counts.
-    if (result.withheldBytes === undefined) {
-      const now = this.#clock.monotonic();
-      this.#count(result, caller, now);
-      this.#tracing?.answered(caller, result.result, now);
-    }
+    if (result.withheldBytes === undefined) this.#report(caller, result);
+  }
+
+  #report(asking: Asking, result: OperationResult): void {
+    const now = this.#clock.monotonic();
+    this.#count(result, asking, now);
+    this.#tracing?.answered(asking, result.result, now);
   }
 
   /**
@@ -358,7 +396,7 @@ class RunningProxy implements ProxyHandle {
    */
   #count(
     { result }: OperationResult,
-    { operation: { operation, timeoutMs } }: Caller,
+    { operation: { operation, timeoutMs } }: Asking,
     now: number,
   ): void {
     const reason = result?.$case === 'error' ? result.value.reason : '';

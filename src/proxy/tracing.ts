@@ -73,9 +73,8 @@ export interface NotedWrite {
   readonly unsaid: number;
 }
 
-/** An operation with a waiting caller. */
-export interface Caller {
-  readonly answer: (result: OperationResult) => void;
+/** An operation, and where it came from. */
+export interface Asking {
   readonly operation: Operation;
   readonly edge: Edge;
   readonly beganAt: number;
@@ -83,6 +82,11 @@ export interface Caller {
   readonly parent: Uint8Array;
   request: RequestId | undefined;
   attempts: number;
+}
+
+/** An operation with a waiting caller. */
+export interface Caller extends Asking {
+  readonly answer: (result: OperationResult) => void;
   readonly resend?: Resend | undefined;
 }
 
@@ -96,6 +100,7 @@ export class ProxyTracing {
   readonly #sampled = new Subject<void>();
   /** For failed or slow writes. Keeping one costs a call to every member: more would keep an overloaded cluster slow. */
   readonly #notes = new LineLimit();
+  #isNextSampled: boolean | undefined;
   /** The newest changes of the chain, and when they arrived. */
   #changes: readonly { readonly view: View; readonly at: number }[] = [];
 
@@ -116,7 +121,9 @@ export class ProxyTracing {
    */
   begin(operation: Operation): Operation {
     const { trace } = operation;
-    if (!this.#samples(trace)) {
+    const isRecorded = this.wouldRecord(operation);
+    if (trace.byteLength === 0) this.#isNextSampled = undefined;
+    if (!isRecorded) {
       if (!isSampled(trace)) return operation;
       return { ...operation, trace: contextOf(traceIdOf(trace), parentIdOf(trace), false) };
     }
@@ -125,10 +132,13 @@ export class ProxyTracing {
     return { ...operation, trace: contextOf(traceId, this.#ids.spanId(), true) };
   }
 
-  #samples(trace: Uint8Array): boolean {
+  /** Would `begin` record this operation? The lot is drawn once for each `begin`, however often this is asked. */
+  wouldRecord({ trace }: Operation): boolean {
     const { ratio, followsCaller } = this.#telemetry.sampler;
-    if (trace.byteLength === 0) return ratio === 1 || (ratio > 0 && this.#random.float() < ratio);
-    return followsCaller ? isSampled(trace) : isWithinRatio(traceIdOf(trace), ratio);
+    if (trace.byteLength > 0)
+      return followsCaller ? isSampled(trace) : isWithinRatio(traceIdOf(trace), ratio);
+    this.#isNextSampled ??= ratio === 1 || (ratio > 0 && this.#random.float() < ratio);
+    return this.#isNextSampled;
   }
 
   /** Follows the attempts of operations, from the first sampled one on: a proxy that traces nothing pays nothing. */
@@ -169,7 +179,7 @@ export class ProxyTracing {
   }
 
   /** An operation is over. Records its span if the operation was sampled, or if it is a write that failed or was slow. */
-  answered(caller: Caller, result: OperationResult['result'], now: number): void {
+  answered(caller: Asking, result: OperationResult['result'], now: number): void {
     const { meter, clients, sink, slowMs } = this.#telemetry;
     const { operation, edge, beganAt } = caller;
     const verb = verbOf(operation);
@@ -195,7 +205,7 @@ export class ProxyTracing {
 
   /** Keeps the trace of a failed or slow write that wasn't sampled: an operator will ask about it. */
   async #keep(
-    caller: Caller,
+    caller: Asking,
     result: OperationResult['result'],
     now: number,
     write: Omit<NotedWrite, 'traceId' | 'unsaid'>,
@@ -212,7 +222,7 @@ export class ProxyTracing {
     this.#telemetry.noted({ ...write, unsaid: this.#notes.takeUnsaid() });
   }
 
-  #span(caller: Caller, result: OperationResult['result'], now: number, context: Uint8Array): Span {
+  #span(caller: Asking, result: OperationResult['result'], now: number, context: Uint8Array): Span {
     const { own, micros, contentBytes, clients } = this.#telemetry;
     const { operation, edge, beganAt, parent, request, attempts } = caller;
     const asked = operation.operation;

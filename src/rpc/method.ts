@@ -47,7 +47,7 @@ export function unary<Request, Response>(
   run: (
     call: Call,
     request: Request,
-  ) => Promise<NoInfer<Response> | EncodedMessage> | NoInfer<Response>,
+  ) => Promise<NoInfer<Response> | EncodedMessage> | NoInfer<Response> | EncodedMessage,
   limit?: RequestLimit,
 ): UnaryMethod {
   const rule = ruleFor(definition.path);

@@ -34,6 +34,8 @@ export type Edge = Call | 'grpc' | 'http' | 'session';
 export interface Executor {
   /** May reject, and throw, with KeychainError. */
   execute(operation: Operation, edge?: Edge): Promise<OperationResult>;
+  /** The result of a read that can end in this turn. Undefined: nothing has happened, and `execute` must run it. */
+  executeNow?(operation: Operation, edge?: Edge): OperationResult | undefined;
 }
 
 /** The unary methods of KV: each is one operation. */

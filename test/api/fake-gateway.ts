@@ -181,6 +181,7 @@ function resultOf(operation: Operation, { node, succeeded }: Backend): Operation
 /** Answers every valid operation. */
 function proxyOf(fake: Backend): ProxyHandle {
   return {
+    executeNow: () => undefined,
     queue: { bytes: 0, limit: 0 },
     execute(operation) {
       const error = validateOperation(operation, limits) ?? fake.refusal;

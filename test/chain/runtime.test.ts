@@ -1,6 +1,7 @@
 import t from 'tap';
+import { KeychainError } from '../../src/base/errors.js';
 import { systemRandom } from '../../src/base/random.js';
-import { startNode } from '../../src/chain/runtime.js';
+import { type NodeOptions, startNode } from '../../src/chain/runtime.js';
 import { unstoredEntriesMax } from '../../src/chain/store/node-log.js';
 import { watermarkKey } from '../../src/chain/store/node-store.js';
 import { NodeMeter } from '../../src/chain/telemetry/meter.js';
@@ -10,14 +11,24 @@ import type {
   NodeHeartbeat,
   View,
 } from '../../src/gen/keychaindb/v1/coordinator.js';
-import type { Operation, SessionRequest, SessionResponse } from '../../src/gen/keychaindb/v1/kv.js';
+import type {
+  GetRequest,
+  Operation,
+  OperationResult,
+  SessionRequest,
+  SessionResponse,
+} from '../../src/gen/keychaindb/v1/kv.js';
 import { openLog } from '../../src/log/open-log.js';
+import { cheapBytesMax } from '../../src/model/operations/limits.js';
+import { askedOf } from '../../src/model/operations/lookup.js';
 import { contextOf } from '../../src/rpc/streams/trace-context.js';
 import type { Span } from '../../src/telemetry/span.js';
 import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 import { identityOf } from '../../tools/lab/chain/pure-node.js';
+import { addUser, enable, grantRole, usersAfter } from '../model/auth/support.js';
 import { FakeChannel, FakeDialer } from '../support/fake-channel.js';
 import { ManualClock, settled } from '../support/manual-clock.js';
+import { getOf, putOf, wordOf } from '../support/operations.js';
 import { promise, timing } from '../support/pure-cluster.js';
 import { view } from '../support/views.js';
 
@@ -54,7 +65,7 @@ function hangingDisk() {
 }
 
 /** Node b of {a b}, on a disk that writes when the test says so. */
-async function startB({ engine, hang, free } = hangingDisk()) {
+async function startB({ engine, hang, free } = hangingDisk(), options: Partial<NodeOptions> = {}) {
   const fatal = (error: unknown): void => void t.fail(String(error));
   const { log, records } = await openLog({ engine, fatal });
   const clock = new MovingClock();
@@ -77,6 +88,7 @@ async function startB({ engine, hang, free } = hangingDisk()) {
     limits: { keyBytesMax: 16, valueBytesMax: 64 },
     telemetry: { meter, sink: { record: (span) => void spans.push(span) } },
     fatal,
+    ...options,
   });
   const from = new FakeChannel<PeerMessage, PeerMessage>('a', {
     message: () => undefined,
@@ -324,4 +336,97 @@ t.test('R31: a node knows the space of its disk before its first tick', async (t
   disk.engine.space = () => space;
   const { node } = await startB(disk);
   t.same(node.state.space.reading.disk, space);
+});
+
+/** b is the whole chain. `now` tells what it answers in the turn of a read's arrival. */
+async function loneB(options: Partial<NodeOptions> = {}) {
+  const b = await startB(hangingDisk(), {
+    limits: { keyBytesMax: 16, valueBytesMax: 1 << 20 },
+    ...options,
+  });
+  b.say({ header: undefined, message: { $case: 'view', value: { ...view(1, 'b'), records: 1 } } });
+  await b.clock.pass(Math.ceil(2 * promise));
+  await b.node.execute(putOf('k', 'old', 60_000));
+  await b.node.execute(putOf('k', 'new', 60_000));
+  return { ...b, now: (operation = get) => wordNow(b.node.readNow(operation)) };
+}
+
+function wordNow(result: OperationResult | undefined): string {
+  return result === undefined ? 'later' : wordOf(result);
+}
+
+const getWith = (fields: Partial<GetRequest>): Operation => ({
+  ...get,
+  operation: askedOf('get', { key: Buffer.from('k'), node: '', ...fields }),
+});
+const newest: Operation = {
+  ...get,
+  operation: askedOf('getRevision', { local: false, readable: undefined }),
+};
+
+t.test('a clean read gets the same answer at once as through the core', async (t) => {
+  const { node } = await loneB();
+  const ways = [{ withRevision: true }, { local: true }, { revision: 2, withRevision: true }];
+  for (const read of [get, getOf('absent', '', 60_000), newest, ...ways.map(getWith)])
+    t.strictSame(node.readNow(read), await node.execute(read));
+  t.equal(node.readsAnsweredNow, 6);
+  await node.close();
+  t.equal(node.readNow(get), undefined, 'a closed node answers nothing');
+});
+
+t.test('R4, R14, R21: a read that must wait is not answered at once', async (t) => {
+  const { node, clock } = await serveB();
+  const now = (operation: Operation): string => wordNow(node.readNow(operation));
+  t.same([get, newest].map(now), ['KEY_NOT_FOUND', 'getRevision 1']);
+  for (const value of 'ab') void node.execute(putOf('k', value, 60_000));
+  for (let turn = 0; turn < 5; turn += 1) await settled();
+  const other = getOf('other', '', 60_000);
+  t.same([get, newest, other].map(now), ['later', 'later', 'KEY_NOT_FOUND']);
+  t.equal(now(getWith({ local: true })), 'KEY_NOT_FOUND');
+  clock.awayMs = 10_000;
+  t.equal(now(other), 'later', 'the machine was suspended');
+  clock.awayMs = 0;
+  clock.lateMs = timing.readLeaseMs;
+  t.equal(now(other), 'later', 'the read lease has expired since the last tick');
+  await node.close();
+});
+
+t.test('a read that is to be refused is not answered at once', async (t) => {
+  const { node, now } = await loneB();
+  const { state, versions } = node;
+  t.equal(now(getWith({ revision: 9 })), 'later', 'there is no such revision');
+  const { findings } = state;
+  state.findings = { ...findings, suspicion: { what: 'a record', outlier: '' } };
+  t.equal(now(), 'later', 'a part of the state is in doubt');
+  state.findings = findings;
+  const { users } = state.ledger;
+  state.ledger.users = usersAfter(addUser('root'), grantRole('root', 'root'), enable);
+  t.equal(now(), 'later', 'the caller has not logged in');
+  state.ledger.users = users;
+  versions.whyUnreadable = () => new KeychainError('CORRUPT', 'the past lacks versions');
+  t.same([now(getWith({ revision: 2 })), now()], ['later', 'get 3']);
+  await node.close();
+});
+
+t.test('only a small value that is in memory is read at once', async (t) => {
+  const { node, now } = await loneB();
+  t.same(
+    [3, 2].map((valueBytesMax) => now({ ...get, valueBytesMax })),
+    ['get 3', 'later'],
+  );
+  await node.execute(putOf('k', 'v'.repeat(cheapBytesMax + 1), 60_000));
+  t.equal(now(), 'later');
+  await node.close();
+  const uncached = await loneB({ objectCacheBytes: 0 });
+  t.equal(uncached.now(), 'later');
+  await uncached.node.close();
+});
+
+t.test('no read is answered in the middle of a step', async (t) => {
+  const { node, now } = await loneB();
+  const said: string[] = [];
+  node.eventsOf('Committed').subscribe(() => said.push(now()));
+  await node.execute(putOf('k', 'newer', 60_000));
+  t.same([...said, now()], ['later', 'get 4']);
+  await node.close();
 });

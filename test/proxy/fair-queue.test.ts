@@ -298,3 +298,15 @@ t.test('a backlog rests for half a second while memory is short', async (t) => {
   await clock.pass(1);
   t.not(running.length, 0);
 });
+
+t.test('reads that end at once fill the window until the turn is over', async (t) => {
+  const { queue, clock, send, running } = bench();
+  const flood = {};
+  const readNow = () => queue.executeNow(flood, () => ({ id: 0, result: undefined }));
+  t.equal(Array.from({ length: 2_000 }, readNow).filter(Boolean).length, 512);
+  send('other', askedOf('get', GetRequest.decode(noBytes)), 3);
+  t.equal(running.length, 1, 'a lone read passes');
+  await clock.pass(0);
+  t.equal(running.length, 3);
+  t.ok(readNow());
+});

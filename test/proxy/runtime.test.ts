@@ -5,13 +5,17 @@ import { timingDefault } from '../../src/base/timing.js';
 import type { View, WatchViewsRequest } from '../../src/gen/keychaindb/v1/coordinator.js';
 import type { Operation, SessionRequest, SessionResponse } from '../../src/gen/keychaindb/v1/kv.js';
 import { messageLimits } from '../../src/proxy/routing/limits.js';
-import { startProxy } from '../../src/proxy/runtime.js';
+import { type ProxyOptions, startProxy } from '../../src/proxy/runtime.js';
+import { certifiedToken } from '../../src/rpc/certified-user.js';
+import type { Peer } from '../../src/rpc/identity.js';
+import { contextOf } from '../../src/rpc/streams/trace-context.js';
+import { RequestMeter } from '../../src/telemetry/request-meter.js';
 import { FakeDialer } from '../support/fake-channel.js';
 import { ManualClock, settled } from '../support/manual-clock.js';
 import { getOf, gotResult, putOf, putResult, wordOf } from '../support/operations.js';
 import { viewOf } from '../support/views.js';
 
-function startFake() {
+function startFake(options: Partial<ProxyOptions> = {}) {
   const clock = new ManualClock();
   const views = new FakeDialer<WatchViewsRequest, View>();
   const nodes = new FakeDialer<SessionRequest, SessionResponse>();
@@ -27,6 +31,7 @@ function startFake() {
     limits: { keyBytesMax: 16, valueBytesMax: 64 },
     fatal: (error) => fatal.push(error),
     notice: (text) => notices.push(text),
+    ...options,
   });
   return { clock, views, nodes, proxy, fatal, notices };
 }
@@ -379,3 +384,82 @@ t.test(
     );
   },
 );
+
+/** A proxy beside node a, which answers every call at once. */
+async function startBesideA(ratio = 0, draws: number[] = []) {
+  const called: Operation[] = [];
+  const counted: string[] = [];
+  const fake = startFake({
+    near: { id: 'a', address: 'a:1' },
+    readNear: (operation) => {
+      called.push(operation);
+      return gotResult(operation.id, 'v');
+    },
+    random: { float: () => draws.shift() ?? 0.5, bytes: (count) => new Uint8Array(count).fill(9) },
+    telemetry: {
+      meter: new RequestMeter(),
+      own: { service: 'keychaindb-proxy', instance: 'proxy-1' },
+      sink: { record: () => undefined },
+      sampler: { ratio, followsCaller: true },
+      slowMs: 500,
+      contentBytes: 0,
+      micros: (ms) => ms * 1_000,
+      keep: async () => [],
+      answered: (verb) => void counted.push(verb),
+      noted: () => undefined,
+    },
+  });
+  fake.views.to('c1:1').handler.message(viewOf(1, ['a', 'b']));
+  for (const id of 'ab') greet(fake, id);
+  await settled();
+  const isNow = (operation: Operation): boolean => fake.proxy.executeNow(operation) !== undefined;
+  return { ...fake, called, counted, isNow };
+}
+
+t.test(
+  'the node of the same process is asked for a key by a call, and the read counts',
+  async (t) => {
+    const fake = await startBesideA();
+    t.equal(wordOf(await fake.proxy.execute(getOf('k'))), 'get 5');
+    t.same(newest(fake, 'a'), []);
+    t.same(fake.counted, ['get']);
+    const token = certifiedToken({ identity: { commonName: 'ann' } } as Peer);
+    fake.isNow({ ...getOf('k'), token });
+    t.equal(fake.called[1]?.token, undefined, 'the name of a certificate is no token for a node');
+  },
+);
+
+t.test('all other operations take the way through the core', async (t) => {
+  const { isNow, proxy, views, called } = await startBesideA();
+  t.notOk(isNow(putOf('k', 'v')));
+  t.notOk(isNow(getOf('k', 'b')), 'it names another node');
+  t.notOk(isNow(getOf('k'.repeat(17))), 'it is invalid');
+  t.notOk(
+    isNow({ ...getOf('k'), trace: contextOf('ab'.repeat(16), 'cd'.repeat(8), true) }),
+    'it is recorded',
+  );
+  t.same(called, []);
+  t.ok(isNow(getOf('k', 'a')));
+  views.to('c1:1').handler.message({ ...viewOf(2, ['a']), minCopies: 2 });
+  t.notOk(isNow(getOf('k')), 'too few members serve');
+  views.to('c1:1').handler.message(viewOf(3, ['b']));
+  t.notOk(isNow(getOf('k')), 'the node has left the chain');
+  await proxy.close();
+  const closing = await startBesideA();
+  void closing.proxy.close();
+  t.notOk(closing.isNow(getOf('k')));
+});
+
+t.test('reads at once are sampled at the same ratio as others', async (t) => {
+  const draws: number[] = [];
+  const fake = await startBesideA(0.1, draws);
+  draws.push(0.9, 0.05, 0.9);
+  t.same(
+    [1, 2, 3].map(() => fake.isNow(getOf('k'))),
+    [true, false, false],
+  );
+  void fake.proxy.execute(getOf('k'));
+  await settled();
+  t.equal(newest(fake, 'a')[0]?.trace.length, 25, 'the lot of the second read was kept');
+  t.ok(fake.isNow(getOf('k')));
+});

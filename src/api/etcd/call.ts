@@ -3,13 +3,14 @@ import { noBytes } from '../../base/bytes.js';
 import type { Cancel, Clock } from '../../base/clock.js';
 import type { ResponseHeader } from '../../gen/etcdserverpb/header.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
+import type { OperationResult } from '../../gen/keychaindb/v1/kv.js';
 import type { OperationLimits } from '../../model/operations/limits.js';
 import { askedOf, isRead, responseTo } from '../../model/operations/lookup.js';
 import type { RequestOf, ResponseOf, Verb } from '../../model/operations/operation.js';
 import { type Call, timeoutOf } from '../../rpc/call.js';
 import type { Definition } from '../../rpc/method.js';
 import { type Executor, failureOf } from '../../rpc/operations.js';
-import { LacksMemory, type Reservation } from '../../rpc/response-budget.js';
+import { LacksMemory, type Reservation, smallBytes } from '../../rpc/response-budget.js';
 import type { Piece } from './encoded.js';
 import { onOlderNode } from './legacy.js';
 import type { SortMemory } from './sort-memory.js';
@@ -24,6 +25,8 @@ export interface Translation {
   readonly definition: Definition;
   /** Throws, or rejects with, EtcdError and KeychainError. */
   run(call: EtcdCall, request: unknown): Promise<object>;
+  /** The small response to a request that can end in this turn. Undefined: nothing has happened, and `run` must have it. May throw. */
+  runNow?(call: EtcdCall, request: unknown): object | undefined;
   /** True: the request may run again, if its response finds no memory. */
   onlyReads?(request: unknown): boolean;
 }
@@ -139,6 +142,19 @@ export class EtcdCall {
       onOlderNode((other, request) => this.run(other, request, withinMs), operation);
     if (!substitute) throw error;
     return substitute as Promise<ResponseOf<V>>;
+  }
+
+  /** The result of a read that can end in this turn, with a value so small that no budget counts it. Undefined: use `run`. */
+  runNow<V extends Verb>(verb: V, request: RequestOf<V>): OperationResult['result'] {
+    const asked = {
+      id: 0,
+      timeoutMs: timeoutOf(undefined),
+      trace: this.#origin?.trace ?? noBytes,
+      token: this.token,
+      operation: askedOf(verb, request),
+      valueBytesMax: smallBytes,
+    };
+    return this.#context.handler.executeNow?.(asked, this.#origin)?.result;
   }
 
   /** The sorts of this call keep so many keys. Throws as `SortMemory.hold`. */

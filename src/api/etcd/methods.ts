@@ -1,7 +1,7 @@
 import { status } from '@grpc/grpc-js';
 import { equalBytes } from '../../base/bytes.js';
 import { deadlineMsMax, valueBytesMaxDefault } from '../../base/limits.js';
-import { KVService } from '../../gen/etcdserverpb/kv.js';
+import { KVService, type RangeRequest } from '../../gen/etcdserverpb/kv.js';
 import { LeaseService } from '../../gen/etcdserverpb/lease.js';
 import { MaintenanceService } from '../../gen/etcdserverpb/maintenance.js';
 import { WatchService } from '../../gen/etcdserverpb/watch.js';
@@ -25,7 +25,7 @@ import { acceptKeepAlives, leaseTranslations } from './lease.js';
 import { acceptObservers, lockTranslations } from './locks.js';
 import { acceptSnapshots, type SaveBackup } from './maintenance.js';
 import { callMetrics, MethodCounts } from './metrics.js';
-import { range } from './range.js';
+import { range, rangeNow } from './range.js';
 import { acceptRange, encodePart } from './range-stream.js';
 import { lacksLeader } from './revision.js';
 import { LeaderCheck } from './streams.js';
@@ -56,7 +56,7 @@ export function etcdMethods(context: EtcdContext, options: EtcdOptions): readonl
     (call: Call, channel: Channel<Response>) =>
       (requiresLeader(call) ? leader.required(accept) : accept)(channel);
   const translations = [
-    { ...translation(KVService.range, rangeOrProbe(options)), onlyReads: () => true },
+    rangeTranslation(options),
     translation(KVService.put, put),
     translation(KVService.deleteRange, deleteRange),
     { ...translation(KVService.txn, txn), onlyReads: txnOnlyReads },
@@ -112,13 +112,18 @@ const probedKey = Buffer.from('health');
  * `etcdctl endpoint health` sends nothing but a strong get of the key `health`. A server that is not ready refuses this get, as etcd
  * refuses all of them. A client that really wants the key tries another server.
  */
-function rangeOrProbe({ whyUnready }: EtcdOptions): typeof range {
-  return (call, request) => {
+function rangeTranslation({ whyUnready }: EtcdOptions): Translation {
+  const checked = (request: RangeRequest): RangeRequest => {
     const isProbe =
       equalBytes(request.key, probedKey) && isOneKey(request) && !request.serializable;
     const why = isProbe ? whyUnready() : '';
     if (why !== '') throw new EtcdError(status.UNAVAILABLE, `etcdserver: ${why}`);
-    return range(call, request);
+    return request;
+  };
+  return {
+    ...translation(KVService.range, (call, request) => range(call, checked(request))),
+    runNow: (call, request) => rangeNow(call, checked(request as RangeRequest)),
+    onlyReads: () => true,
   };
 }
 
@@ -139,7 +144,8 @@ function requiresLeader(call: Call): boolean {
 }
 
 /** A request that is too large is not decoded. A response is encoded here, so that the budget of the connection can count it. */
-function unaryMethod(context: EtcdContext, { definition, run, onlyReads }: Translation): Counted {
+function unaryMethod(context: EtcdContext, translated: Translation): Counted {
+  const { definition, run, runNow, onlyReads } = translated;
   const { clock, limits, handler } = context;
   const counts = new MethodCounts(definition);
   const requestBytesMax = requestBytesOf(limits);
@@ -156,36 +162,50 @@ function unaryMethod(context: EtcdContext, { definition, run, onlyReads }: Trans
     isPredictable: false,
     isWrite: false,
   };
-  const serve = async (call: Call, request: unknown): Promise<EncodedMessage> => {
+  const respond = async (call: Call, request: unknown): Promise<EncodedMessage> => {
     const { budget } = call.connection;
+    if (waitingPaths.has(definition.path)) call.lasts();
+    if (
+      requiresLeader(call) &&
+      handler.isStalled &&
+      (await lacksLeader(EtcdCall.of(context, call)))
+    ) {
+      throw etcdError('noLeader');
+    }
+    if (onlyReads?.(request) === true) {
+      return await budget.load(call, call.leftMs, kind, (memory) =>
+        run(EtcdCall.of(context, call, memory), request),
+      );
+    }
+    const response = kind.encode(await run(EtcdCall.of(context, call), request));
+    budget.charge(call, response.heldBytes);
+    return response;
+  };
+  const succeeded = (response: EncodedMessage, startedAt: number): EncodedMessage => {
+    counts.sentBytes += response.bytes;
+    counts.ended(status.OK);
+    counts.seconds.observe((clock.monotonic() - startedAt) / 1_000);
+    return response;
+  };
+  const failed = (thrown: unknown, startedAt: number): Promise<never> => {
+    const error = toEtcdError(thrown);
+    counts.ended(error.code);
+    counts.seconds.observe((clock.monotonic() - startedAt) / 1_000);
+    return Promise.reject(error);
+  };
+  const serve = (call: Call, request: unknown): EncodedMessage | Promise<EncodedMessage> => {
     const startedAt = clock.monotonic();
     counts.started += 1;
     try {
-      if (waitingPaths.has(definition.path)) call.lasts();
-      if (
-        requiresLeader(call) &&
-        handler.isStalled &&
-        (await lacksLeader(EtcdCall.of(context, call)))
-      ) {
-        throw etcdError('noLeader');
-      }
-      const isRead = onlyReads?.(request) === true;
-      const response = isRead
-        ? await budget.load(call, call.leftMs, kind, (memory) =>
-            run(EtcdCall.of(context, call, memory), request),
-          )
-        : kind.encode(await run(EtcdCall.of(context, call), request));
-      if (!isRead) budget.charge(call, response.heldBytes);
-      counts.sentBytes += response.bytes;
-      counts.ended(status.OK);
-      return response;
+      const found = runNow?.(EtcdCall.of(context, call), request);
+      if (found !== undefined) return succeeded(kind.encode(found), startedAt);
     } catch (thrown) {
-      const error = toEtcdError(thrown);
-      counts.ended(error.code);
-      throw error;
-    } finally {
-      counts.seconds.observe((clock.monotonic() - startedAt) / 1_000);
+      return failed(thrown, startedAt);
     }
+    return respond(call, request).then(
+      (response) => succeeded(response, startedAt),
+      (thrown: unknown) => failed(thrown, startedAt),
+    );
   };
   const limit = { bytesMax: requestBytesMax + overheadBytes, refusal };
   return { method: unary({ ...definition, requestDeserialize }, serve, limit), counts };

@@ -20,7 +20,14 @@ import {
   planOf,
   type RangePlan,
 } from './range-plan.js';
-import { findKey, newestRevision, type ReadOptions, serializable } from './revision.js';
+import {
+  type FoundKey,
+  findKey,
+  findKeyNow,
+  newestRevision,
+  type ReadOptions,
+  serializable,
+} from './revision.js';
 import { encodedKeys, keptBytesMax, type List, reserve, selection } from './selection.js';
 
 /*
@@ -39,6 +46,14 @@ export function range(
   checkRange(request);
   if (!request.serializable) return answer(call, request, {});
   return serializable(call, (how) => answer(call, request, how));
+}
+
+/** The answer for one key, if the node of this process has it at hand. A strong answer serves a serializable read, too. */
+export function rangeNow(call: EtcdCall, request: RangeRequest): RangeResponse | undefined {
+  if (!isOneKey(request)) return undefined;
+  checkRange(request);
+  const found = findKeyNow(call, request.key, request.revision);
+  return found && responseWith(call, request, found);
 }
 
 function answer(
@@ -64,11 +79,17 @@ export async function smallRange(
     const { revision, count } = await withNewest(call, request, how, page);
     return { header: call.header(revision), kvs: [], more: false, count };
   }
+  const finding = findKey(call, request.key, request.revision, how);
+  const found = await (how.local ? withNewest(call, request, how, finding) : finding);
+  return responseWith(call, request, found);
+}
+
+function responseWith(
+  call: EtcdCall,
+  request: RangeRequest,
+  { object, revision }: FoundKey,
+): RangeResponse {
   const { key } = request;
-  const finding = findKey(call, key, request.revision, how);
-  const { object, revision } = await (how.local
-    ? withNewest(call, request, how, finding)
-    : finding);
   const header = call.header(revision);
   if (object === undefined) return { header, kvs: [], more: false, count: 0 };
   if (request.countOnly || !passes(request, object))

@@ -1,5 +1,6 @@
 import { isUnanswered, KeychainError } from '../../base/errors.js';
-import type { GetResponse, GetRevisionResponse } from '../../gen/keychaindb/v1/kv.js';
+import type { GetRequest, GetResponse, GetRevisionResponse } from '../../gen/keychaindb/v1/kv.js';
+import { failureOf } from '../../rpc/operations.js';
 import type { EtcdCall } from './call.js';
 
 export interface FoundKey {
@@ -46,16 +47,42 @@ export async function findKey(
   revision = 0,
   { withinMs, local = false }: ReadOptions = {},
 ): Promise<FoundKey> {
-  const at = revision > 0 ? revision : undefined;
-  const asked = { key, node: '', revision: at, local, withRevision: !local };
   try {
-    const object = await call.run('get', asked, withinMs);
-    return { object, revision: object.served?.revision ?? 0 };
+    return present(await call.run('get', getOf(key, revision, local), withinMs));
   } catch (thrown) {
-    const { reason, metadata } = KeychainError.from(thrown);
-    if (reason !== 'KEY_NOT_FOUND') throw thrown;
-    return { object: undefined, revision: Number(metadata['revision'] ?? 0) };
+    return absent(KeychainError.from(thrown));
   }
+}
+
+/** The same for a strong read that can end in this turn. Undefined: it can't. */
+export function findKeyNow(
+  call: EtcdCall,
+  key: Uint8Array,
+  revision: number,
+): FoundKey | undefined {
+  const result = call.runNow('get', getOf(key, revision, false));
+  if (result === undefined) return undefined;
+  return result.$case === 'get' ? present(result.value) : absent(failureOf(result));
+}
+
+function getOf(key: Uint8Array, revision: number, local: boolean): GetRequest {
+  return {
+    key,
+    node: '',
+    revision: revision > 0 ? revision : undefined,
+    local,
+    withRevision: !local,
+  };
+}
+
+function present(object: GetResponse): FoundKey {
+  return { object, revision: object.served?.revision ?? 0 };
+}
+
+/** Throws every other error. */
+function absent(error: KeychainError): FoundKey {
+  if (error.reason !== 'KEY_NOT_FOUND') throw error;
+  return { object: undefined, revision: Number(error.metadata['revision'] ?? 0) };
 }
 
 export function newestState(

@@ -49,17 +49,39 @@ export function advanceReads(turn: Turn, now: number): void {
 function advance(turn: Turn, waiting: WaitingRead, now: number): WaitingRead | undefined {
   const { state } = turn;
   const { read } = waiting;
-  const refusal = read.isLocal ? whyNoState(state, read) : whyNotServing(state, read);
-  if (refusal !== undefined) {
-    turn.refuse(read.token, refusal);
-    return undefined;
-  }
   const through = waiting.through ?? newestCommittable(state, now, read.ticket);
-  if (!read.isLocal && !isAnswerable(state, read, through)) {
-    return through === waiting.through ? waiting : { ...waiting, through };
-  }
-  show(turn, waiting, 0);
+  const verdict = verdictOn(state, read, through);
+  if (verdict === 'wait') return through === waiting.through ? waiting : { ...waiting, through };
+  conclude(turn, waiting, verdict, 0);
   return undefined;
+}
+
+/**
+ * The revision at which a read that arrives now is answered without waiting. Undefined: it has to wait, or is refused. This changes
+ * nothing, so the shell may ask between two steps.
+ */
+export function revisionNow(state: NodeState, read: ReadRequest, now: number): number | undefined {
+  const verdict = verdictOn(state, read, newestCommittable(state, now, read.ticket));
+  return verdict === 'show' ? revisionOf(state.ledger, read, 0) : undefined;
+}
+
+/** The one rule for all reads. @param through the newest entry that may have been committed when the read arrived */
+function verdictOn(
+  state: NodeState,
+  read: ReadRequest,
+  through: number | undefined,
+): 'show' | 'wait' | Refusal {
+  const refusal = read.isLocal ? whyNoState(state, read) : whyNotServing(state, read);
+  if (refusal !== undefined) return refusal;
+  if (!read.isLocal && !isAnswerable(state, read, through)) return 'wait';
+  return showOrRefuse(state, read);
+}
+
+/** For a read that need not wait any longer. */
+function showOrRefuse(state: NodeState, read: ReadRequest): 'show' | Refusal {
+  const refusal =
+    whyNotPermitted(state, read.claim) ?? whyStale(state, read) ?? whyNoRevision(state, read);
+  return refusal ?? 'show';
 }
 
 function whyNotServing(state: NodeState, { ticket }: ReadRequest): Refusal | undefined {
@@ -103,15 +125,17 @@ function isBeingCompacted(ledger: Ledger, { revision, isHeld }: ReadRequest): bo
 }
 
 /** @param through the tail has committed this entry; the watermark of this node may still be lower */
-function show(turn: Turn, { read, askedTail }: WaitingRead, through: number): void {
-  const { state } = turn;
-  const refusal =
-    whyNotPermitted(state, read.claim) ?? whyStale(state, read) ?? whyNoRevision(state, read);
-  if (refusal !== undefined) {
-    turn.refuse(read.token, refusal);
+function conclude(
+  turn: Turn,
+  { read, askedTail }: WaitingRead,
+  verdict: 'show' | Refusal,
+  through: number,
+): void {
+  if (verdict !== 'show') {
+    turn.refuse(read.token, verdict);
     return;
   }
-  const revision = read.revision || revisionAt(state.ledger, through);
+  const revision = revisionOf(turn.state.ledger, read, through);
   turn.effect({ type: 'showRead', read, revision, through, askedTail });
 }
 
@@ -140,8 +164,10 @@ export function oldestReadable({ ledger, kept }: NodeState, isHeld = false): num
   return isHeld ? kept.base.revision : ledger.historyFrom;
 }
 
-/** The revision of the data after this entry, or after the watermark if that is newer. */
-function revisionAt({ staged, committedRevision, watermark }: Ledger, through: number): number {
+/** The revision that a read names, or else that of the data after this entry, or after the watermark if that is newer. */
+function revisionOf(ledger: Ledger, { revision }: ReadRequest, through: number): number {
+  const { staged, committedRevision, watermark } = ledger;
+  if (revision > 0) return revision;
   if (through <= watermark.index) return committedRevision;
   return staged.findLast(({ end }) => end.index <= through)?.revisions.after ?? committedRevision;
 }
@@ -249,7 +275,7 @@ export function onWatermarkAnswer(
       const told = withAnswer(each, through);
       // A whole state is in the index only: the acknowledgment of the commit is on its way up.
       if (each.read.key === undefined) waiting.reads.push(told);
-      else show(turn, told, through);
+      else conclude(turn, told, showOrRefuse(state, told.read), through);
     }
     waiting.leases = waiting.leases.map((asked) =>
       asked.firstNonce <= query.nonce ? withAnswer(asked, through) : asked,

@@ -50,6 +50,12 @@ export interface Pending {
 
 type Answered = (pending: Pending, result: OperationResult['result']) => void;
 
+export function resultOf(answer: Answer | KeychainError): OperationResult['result'] {
+  return answer instanceof KeychainError
+    ? { $case: 'error', value: toOperationError(answer) }
+    : answer;
+}
+
 /** The requests that wait for their answer, by token. Each is answered once, at its deadline at the latest. */
 export class PendingRequests {
   readonly #parts: RequestParts;
@@ -100,10 +106,7 @@ export class PendingRequests {
     const pending = this.#waiting.get(token);
     if (pending === undefined) return;
     const { id, valueBytesMax } = pending.request;
-    const result: OperationResult['result'] =
-      answer instanceof KeychainError
-        ? { $case: 'error', value: toOperationError(answer) }
-        : answer;
+    const result = resultOf(answer);
     if (staged !== undefined) {
       pending.stagedAnswer = answer;
       pending.answer({ id, result, staged });

@@ -1,9 +1,10 @@
 import { noBytes, toMapKey } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
-import type { Served } from '../../gen/keychaindb/v1/kv.js';
+import type { Operation, Served } from '../../gen/keychaindb/v1/kv.js';
 import { type Claim, callerOf } from '../../model/auth/claim.js';
 import { seesAuthors } from '../../model/operations/author.js';
 import type { Found, KeyState } from '../../model/operations/key-state.js';
+import { cheapBytesMax } from '../../model/operations/limits.js';
 import { isForHead, isLocalRead, needsOf, operationOf } from '../../model/operations/lookup.js';
 import type { Answer, AskedRead, KeyRead, StateRead } from '../../model/operations/operation.js';
 import { keyReadVerbs } from '../../model/operations/standby.js';
@@ -13,7 +14,7 @@ import { hasDoubts, partOfBackup } from '../protocol/doubts.js';
 import type { Effect } from '../protocol/inputs.js';
 import { parkedReadsMax } from '../protocol/limits.js';
 import type { LeaseRequest, ReadRequest, Token } from '../protocol/messages.js';
-import { oldestReadable, stagedAt } from '../protocol/read.js';
+import { oldestReadable, revisionNow, stagedAt } from '../protocol/read.js';
 import { isConfirmed, nextTicket } from '../protocol/replica-reads.js';
 import { originOfRevision, revisionAtTime } from '../store/entry-of-revision.js';
 import { DecisionState, StoredState } from '../store/stored-state.js';
@@ -36,6 +37,8 @@ export class Reads {
   /** Reads that wait for the disk, also after their deadline. */
   loading = 0;
   heldCount = 0;
+  /** Reads that `answerNow` has answered. */
+  answeredNow = 0;
   readonly #parts: RequestParts;
   readonly #pending: PendingRequests;
   /** Strong reads at a replica, by rising ticket (R33). Their tokens are looked at only afterwards: the replica may not have the user yet. */
@@ -47,6 +50,30 @@ export class Reads {
   constructor(parts: RequestParts, pending: PendingRequests) {
     this.#parts = parts;
     this.#pending = pending;
+  }
+
+  /**
+   * Answers a valid read of one key without a step of the core, if nothing has to be waited for: the read is clean, and its value is
+   * small and in memory. Undefined: `take` must have the read, also to refuse it.
+   * @param now read after the request was taken in (R4)
+   */
+  answerNow(request: Operation, now: number): Answer | KeychainError | undefined {
+    const { state, versions } = this.#parts;
+    const asked = request.operation as AskedRead;
+    const plan = operationOf(asked).plan(asked.value);
+    if (plan.type !== 'key' || hasDoubts(state)) return undefined;
+    const claim = this.#claimOf(asked, request.token);
+    const read = plannedRead(asked, plan, { token: 0, deadline: now, claim, ticket: undefined });
+    const revision = revisionNow(state, read, now);
+    if (revision === undefined || this.#whyUnreadable(read, revision) !== undefined)
+      return undefined;
+    const stored = versions.index.find(read.key ?? toMapKey(plan.key), revision);
+    const bytesMax = Math.min(request.valueBytesMax ?? cheapBytesMax, cheapBytesMax);
+    if (stored !== undefined && stored.valueBytes > bytesMax) return undefined;
+    const found = stored && versions.cachedObject(stored);
+    if (stored !== undefined && found === undefined) return undefined;
+    this.answeredNow += 1;
+    return plan.answer(found, this.#served(read, revision, false));
   }
 
   /** Valid reads that came together. */
@@ -92,38 +119,29 @@ export class Reads {
   }
 
   #begin(taken: readonly Pending[], ticket: number | undefined): void {
-    const { tickets, clock, give } = this.#parts;
+    const { clock, give } = this.#parts;
     const reads: PlannedRead[] = [];
     const leases: LeaseRequest[] = [];
     for (const { token, deadline, request } of taken) {
       const asked = request.operation as AskedRead;
-      const claim = tickets.claimOf(request.token, () => needsOf(asked)) ?? this.#openClaim(asked);
+      const claim = this.#claimOf(asked, request.token);
       const plan = operationOf(asked).plan(asked.value);
       if (plan.type === 'leases') {
         leases.push({ token, deadline, claim, read: plan });
         continue;
       }
-      const isKey = plan.type === 'key';
-      const read: PlannedRead = {
-        token,
-        deadline,
-        claim,
-        ticket,
-        plan,
-        key: isKey && plan.revision === 0 ? toMapKey(plan.key) : undefined,
-        revision: plan.revision,
-        isHeld: !isKey && plan.isHeld,
-        isLocal: isLocalRead(asked),
-        showsKeys: keyReadVerbs.has(asked.$case),
-        withRevision: isKey && plan.withRevision,
-      };
-      if (isKey || this.#hasTurn(read)) reads.push(read);
+      const read = plannedRead(asked, plan, { token, deadline, claim, ticket });
+      if (plan.type === 'key' || this.#hasTurn(read)) reads.push(read);
     }
     // The clock is read after the requests were taken in (R4).
     const now = clock.monotonic();
     for (const pending of taken) pending.handedAt = now;
     if (reads.length > 0) give({ type: 'ReadsReceived', reads, now });
     if (leases.length > 0) give({ type: 'LeasesAsked', asked: leases, now });
+  }
+
+  #claimOf(asked: AskedRead, token: string | undefined): Claim | undefined {
+    return this.#parts.tickets.claimOf(token, () => needsOf(asked)) ?? this.#openClaim(asked);
   }
 
   /** While the users are in doubt, a node that needs none still tells a proxy so: an operator's commands depend on it. */
@@ -166,17 +184,16 @@ export class Reads {
   }
 
   show(shown: Effect<'showRead'>): void {
-    const { state, clock, versions } = this.#parts;
-    const { token, plan, claim, isLocal, withRevision } = shown.read as PlannedRead;
+    const { state, clock } = this.#parts;
+    const read = shown.read as PlannedRead;
+    const { token, plan, claim, isLocal } = read;
     const { revision, askedTail } = shown;
     const pending = askedTail ? this.#pending.get(token) : undefined;
     if (pending !== undefined) pending.tailAt = clock.monotonic();
-    const newest = plan.revision > 0 ? state.ledger.committedRevision : revision;
-    const named = isLocal ? revision : withRevision ? newest : undefined;
-    const served = this.#pending.served(named, askedTail);
+    const served = this.#served(read, revision, askedTail);
     const unreadable =
-      (plan.revision > 0 ? versions.whyUnreadable(revision) : undefined) ??
-      (hasDoubts(state) ? this.#doubtAbout(shown.read as PlannedRead) : undefined);
+      this.#whyUnreadable(read, revision) ??
+      (hasDoubts(state) ? this.#doubtAbout(read) : undefined);
     if (unreadable !== undefined) {
       this.forget(token);
       this.#pending.settle(token, unreadable);
@@ -186,6 +203,19 @@ export class Reads {
       const guarded = hasDoubts(state) ? refusingDoubts(state, view, isLocal) : view;
       void this.#showState(token, plan, guarded, served);
     }
+  }
+
+  #served(
+    { plan, isLocal, withRevision }: PlannedRead,
+    revision: number,
+    askedTail: boolean,
+  ): Served {
+    const newest = plan.revision > 0 ? this.#parts.state.ledger.committedRevision : revision;
+    return this.#pending.served(isLocal ? revision : withRevision ? newest : undefined, askedTail);
+  }
+
+  #whyUnreadable({ plan }: PlannedRead, revision: number): KeychainError | undefined {
+    return plan.revision > 0 ? this.#parts.versions.whyUnreadable(revision) : undefined;
   }
 
   /** R18. A backup begins with the users, and learns of any doubt at once. */
@@ -259,6 +289,27 @@ export class Reads {
   #overloaded(token: Token, message: string): void {
     this.#pending.settle(token, new KeychainError('OVERLOADED', message));
   }
+}
+
+function plannedRead(
+  asked: AskedRead,
+  plan: KeyRead | StateRead,
+  { token, deadline, claim, ticket }: Pick<ReadRequest, 'token' | 'deadline' | 'claim' | 'ticket'>,
+): PlannedRead {
+  const isKey = plan.type === 'key';
+  return {
+    token,
+    deadline,
+    claim,
+    ticket,
+    plan,
+    key: isKey && plan.revision === 0 ? toMapKey(plan.key) : undefined,
+    revision: plan.revision,
+    isHeld: !isKey && plan.isHeld,
+    isLocal: isLocalRead(asked),
+    showsKeys: keyReadVerbs.has(asked.$case),
+    withRevision: isKey && plan.withRevision,
+  };
 }
 
 function isStrong({ request: { operation: asked } }: Pending): boolean {

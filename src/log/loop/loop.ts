@@ -90,6 +90,11 @@ export class Loop<Input, Event extends Kind, Effect extends Kind> {
     return this.#isClosed;
   }
 
+  /** The loop runs, and no input is being decided or waits: the state may be read from outside. */
+  get isIdle(): boolean {
+    return !this.#isClosed && !this.#isBusy;
+  }
+
   give(input: Input): void {
     if (this.#isClosed) return;
     if (this.#isBusy) {

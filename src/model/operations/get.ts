@@ -11,6 +11,7 @@ import type { AnswerOf, ReadOperation } from './operation.js';
 export const get: ReadOperation<'get'> = {
   verb: 'get',
   isRead: true,
+  isOfOneKey: true,
   contents: (request) => [request],
   needs: ({ key }) => [toKey('read', key)],
   check: ({ node }) => validateMember(node),
@@ -38,6 +39,7 @@ function answer(found: KeyValue | undefined, served: Served): AnswerOf<'get'> | 
 export const getRevision: ReadOperation<'getRevision'> = {
   verb: 'getRevision',
   isRead: true,
+  isOfOneKey: true,
   needs: ({ readable }) =>
     readable ? [{ to: 'read', keys: keyRangeOf(readable) }] : 'perhaps a user',
   check: ({ readable }, limits) => readable && validateKeys(readable, limits),

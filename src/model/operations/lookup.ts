@@ -137,6 +137,11 @@ export function isLongRead(asked: Asked): boolean {
   return isRead(asked) && operationOf(asked).isLong === true;
 }
 
+/** Does the request read one key, or only the newest revision? */
+export function isKeyRead(asked: Asked | undefined): asked is AskedRead {
+  return isRead(asked) && operationOf(asked).isOfOneKey === true;
+}
+
 /** May the request take many times as long as a get or a small put? */
 export function isCostly(asked: Asked): boolean {
   return isLongRead(asked) || operationOf(asked).isCostly?.(asked.value) === true;

@@ -59,6 +59,8 @@ export interface ReadOperation<V extends Verb = AskedRead['$case']> extends AnyO
   readonly isRead: true;
   /** It reads many keys or versions, and may take long. */
   readonly isLong?: true;
+  /** Its plan is a `KeyRead`. */
+  readonly isOfOneKey?: true;
   readonly isForHead?: true;
   plan(request: RequestOf<V>): KeyRead | StateRead | LeaseRead;
 }

@@ -78,6 +78,12 @@ export class Logins {
     return Promise.resolve(errorResult(asked.id, claimed));
   }
 
+  /** The operation with the token that the user of its certificate has here so far. */
+  withToken(asked: Operation): Operation {
+    const user = certifiedUser(asked.token);
+    return user === undefined ? asked : { ...asked, token: this.#users.tokenOf(user) };
+  }
+
   watch(watches: Pick<ResumingWatches, 'open'>, start: WatchStart, reader: WatchReader): OpenWatch {
     const { audit, meter } = this.#options;
     const audited: WatchReader = {
@@ -123,7 +129,7 @@ export class Logins {
     const { clock, route } = this.#options;
     const user = certifiedUser(asked.token);
     if (user === undefined) return route(asked, edge, undefined, client);
-    const sent = { ...asked, token: this.#users.tokenOf(user) };
+    const sent = this.withToken(asked);
     const beganAt = clock.monotonic();
     const resend: Resend = (result) =>
       isOfNobody(result) ? this.#users.named(user, sent, beganAt, result) : undefined;

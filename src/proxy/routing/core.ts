@@ -13,6 +13,7 @@ import {
   requestIdOf,
   withRequestId,
 } from '../../model/operations/lookup.js';
+import type { AskedRead } from '../../model/operations/operation.js';
 import { isShort, whyShort } from '../../model/view.js';
 import { writesMax } from '../../rpc/retry/request-ids.js';
 import {
@@ -187,6 +188,14 @@ function route(turn: Step, pending: Pending): ProxyNode | undefined | 'settled' 
       : `${name} does not serve reads now`;
   refuse(turn, pending, new KeychainError(named.reason, message));
   return 'settled';
+}
+
+/** Would the first attempt of this read go to the node in this process? */
+export function goesNear(state: ProxyState, asked: AskedRead): boolean {
+  const { view, near, readers, serving, isNearReady } = state;
+  const name = memberOf(asked);
+  if (isShort(view) || (name !== '' && name !== near.id)) return false;
+  return routeNear(isNearReady ? readers : serving, near.id, undefined) !== undefined;
 }
 
 /** The trace context that an attempt carries: the node's spans become children of the attempt's span. */

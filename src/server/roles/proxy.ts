@@ -28,7 +28,7 @@ import { deadlineMsMax } from '../../base/limits.js';
 import type { Timing } from '../../base/timing.js';
 import { consoleRoutes } from '../../console/routes.js';
 import { CoordinatorService } from '../../gen/keychaindb/v1/coordinator.js';
-import { KVService } from '../../gen/keychaindb/v1/kv.js';
+import { KVService, type Operation } from '../../gen/keychaindb/v1/kv.js';
 import { type DescribeResponse, ServerService } from '../../gen/keychaindb/v1/server.js';
 import { askedOf } from '../../model/operations/lookup.js';
 import { headOf, nodesOf } from '../../model/view.js';
@@ -88,6 +88,14 @@ export interface RolesHere extends CheckedRoles {
 
 /** Milliseconds between two requests for the coordinators' addresses, and the time for an answer: coordinators come and go. */
 const coordinatorsMs = 1_000;
+
+/** The cheapest operation that prolongs a token. */
+const tokenUse: Operation = {
+  id: 0,
+  timeoutMs: 0,
+  trace: noBytes,
+  operation: askedOf('getAuth', { local: true, summary: true }),
+};
 
 /** A proxy, which knows the chain and the coordinators, and offers both APIs to clients. */
 export class ProxyRole {
@@ -153,6 +161,7 @@ export class ProxyRole {
       relays: network.dialer(ServerService.relay),
       ...(near && { near }),
       nearReady$,
+      readNear: here && ((operation) => here.node.current?.readNow(operation)),
       nearWatermark$: here?.node.watermark$,
       strangers$: here === undefined ? strangersOf(host) : undefined,
       limits: plan.limits,
@@ -164,13 +173,11 @@ export class ProxyRole {
     });
     const { view$, logins } = this.proxy;
     view$.pipe(map(strictFlagsOf), startWith(plan.strictFlags)).subscribe(this.#learnStrictFlags);
-    const operation = askedOf('getAuth', { local: true, summary: true });
     this.#watching = {
       view$,
       nodes: ownNodes(network.dialer(KVService.watch), host),
       logins,
-      useToken: (token) =>
-        void this.proxy.execute({ id: 0, timeoutMs: 0, trace: noBytes, token, operation }),
+      useToken: (token) => void this.proxy.execute({ ...tokenUse, token }),
       clock,
       timing,
       random,

@@ -1,6 +1,7 @@
 /** Situations that runs must meet, or they prove little. */
 export const mustMeet = [
   'dirty read',
+  'read answered at once',
   'tail query refused',
   'promise waited out',
   'head removed',

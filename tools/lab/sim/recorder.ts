@@ -129,6 +129,7 @@ export class Recorder {
       if (withRevision) this.#isNewest(served?.revision, newest);
       if (served?.askedTail === true) this.#cluster.coverage.count('dirty read');
       const [place] = this.#cluster.nodesOf([{ id: served?.node ?? '' }]);
+      if (place?.node?.readsAnsweredNow) this.#cluster.coverage.count('read answered at once');
       if (revision === 0 && !local && place?.node?.state.replica.isCurrent === true)
         this.#cluster.coverage.count('strong read answered by a replica');
       const found = foundObject(answer.value);

@@ -13,6 +13,7 @@ import { type Mutant, one } from './mutant.js';
 import { ownCluster } from './own-cluster.js';
 import { questions } from './questions.js';
 import { raft } from './raft.js';
+import { reads } from './reads.js';
 import { recovery } from './recovery.js';
 import { replicas } from './replicas.js';
 import { serving, streams, users, wire } from './serving.js';
@@ -23,6 +24,7 @@ export const mutants: readonly Mutant[] = [
   ...raft,
   ...coordinator,
   ...chain,
+  ...reads,
   ...commitNotices,
   ...minCopies,
   ...membership,

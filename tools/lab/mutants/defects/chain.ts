@@ -382,8 +382,8 @@ export const chain: readonly Mutant[] = [
       },
       {
         file: 'chain/protocol/read.ts',
-        find: 'show(turn, waiting, 0);',
-        put: 'show(turn, waiting, read.isLocal || read.key === undefined ? 0 : state.ledger.last.index);',
+        find: 'conclude(turn, waiting, verdict, 0);',
+        put: 'conclude(turn, waiting, verdict, read.isLocal || read.key === undefined ? 0 : state.ledger.last.index);',
       },
     ],
   },
@@ -440,8 +440,8 @@ export const chain: readonly Mutant[] = [
     'a range takes the word of the tail for its own commit',
     'R20',
     'chain/protocol/read.ts',
-    'if (each.read.key === undefined) waiting.reads.push(told);\n      else show(turn, told, through);',
-    'show(turn, told, each.read.key === undefined ? 0 : through);',
+    'if (each.read.key === undefined) waiting.reads.push(told);\n      else conclude(turn, told, showOrRefuse(state, told.read), through);',
+    'conclude(turn, told, showOrRefuse(state, told.read), each.read.key === undefined ? 0 : through);',
   ),
   one(
     'a range needs no read lease',
@@ -454,8 +454,8 @@ export const chain: readonly Mutant[] = [
     'a local read shows staged data',
     'R20',
     'chain/protocol/read.ts',
-    'show(turn, waiting, 0);',
-    'show(turn, waiting, read.isLocal && read.key !== undefined ? state.ledger.last.index : 0);',
+    'conclude(turn, waiting, verdict, 0);',
+    'conclude(turn, waiting, verdict, read.isLocal && read.key !== undefined ? state.ledger.last.index : 0);',
   ),
   one(
     'a node without a copy of the data answers local reads',
