@@ -19,3 +19,7 @@ export const deadlineMsMax = 60_000;
 export const objectCacheBytesDefault = 64 << 20;
 /** Operations on one stream of a client that wait for their answer. A proxy refuses further ones; our client holds them back. */
 export const streamOperationsMax = 4_096;
+
+/** Leases, and bytes of the keys of one lease: the entry that ends it names them all. */
+export const leasesMax = 200_000;
+export const leaseKeyBytesMax = 4 << 20;

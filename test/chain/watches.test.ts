@@ -127,7 +127,7 @@ t.test('R24: a watch begins where history begins, and not before', async (t) => 
 });
 
 t.test(
-  'M1: a watch of one key may be older than the snapshot of etcd, if it has missed nothing',
+  'M1: a watch may be older than the snapshot of etcd, if it has missed nothing',
   async (t) => {
     const node = await openNode();
     node.writeAll([
@@ -143,7 +143,7 @@ t.test(
     const standby = { mode: StandbyMode.ACTIVE, term: 3, lag: undefined, snapshotRevision: 5 };
     ledger.committedUsers = { ...ledger.committedUsers, standby };
     ledger.historyFrom = 5;
-    const watch = async (keys: { key?: Buffer }) => {
+    const watch = async (keys: object) => {
       const client = streamAt(node);
       await client.start({ revision: 4, ...keys });
       return client.error()?.reason ?? client.told();
@@ -151,6 +151,22 @@ t.test(
     t.same(await watch({ key: Buffer.from('lock') }), ['6 -lock']);
     for (const keys of [{ key: Buffer.from('gone') }, { key: Buffer.from('changed') }, {}])
       t.equal(await watch(keys), 'COMPACTED');
+    const span = (from: string, put: number, deleted: number) => ({
+      from: Buffer.from(from),
+      to: Buffer.from(`${from}~`),
+      put,
+      deleted,
+    });
+    const spans = [span('c', 4, 0), span('g', 0, 5), span('l', 5, 0)];
+    const earlierChanges = { compactedRevision: 0, revision: 5, spans };
+    ledger.committedUsers = { ...ledger.committedUsers, earlierChanges };
+    const ofPrefix = (text: string) =>
+      watch({ keys: { prefix: Buffer.from(text), from: Buffer.of(), to: Buffer.of() } });
+    t.same(await ofPrefix('o'), ['7 other=7'], 'no span has the prefix');
+    t.same(await ofPrefix('lo'), ['6 -lock'], 'the newer put of its span is elsewhere');
+    t.same([await ofPrefix('ch'), await ofPrefix('go')], ['COMPACTED', 'COMPACTED']);
+    earlierChanges.compactedRevision = 4;
+    t.equal(await ofPrefix('o'), 'COMPACTED', 'etcd had compacted the first revision');
     standby.snapshotRevision = 4;
     t.equal(await watch({ key: Buffer.from('lock') }), 'COMPACTED', 'after a compaction or a bump');
   },

@@ -129,11 +129,13 @@ export const groups: Readonly<Record<string, Group>> = {
     paths: [
       'src/copy/move',
       'src/copy/import',
+      'src/copy/write-guarded',
+      'src/base/sequences',
       'src/model/operations/standby',
       'tools/lab/move',
       'docs/moving-from-etcd.md',
     ],
-    files: ['move', 'move-at-random', 'move-kubernetes', 'move-patroni'],
+    files: ['move', 'move-at-random', 'copy-bad-days', 'move-kubernetes', 'move-patroni'],
   },
   network: {
     paths: ['src/net', 'src/rpc', 'src/cmd/worker', 'docs/deploy.md'],

@@ -3,11 +3,11 @@ import { setTimeout } from 'node:timers/promises';
 import t, { type Test } from 'tap';
 import { SeededRandom } from '../../tools/lab/base/seeded-random.js';
 import { until } from '../../tools/lab/base/until.js';
-import type { EtcdClient } from '../../tools/lab/etcd-api/client.js';
+import type { EtcdClient, Fields } from '../../tools/lab/etcd-api/client.js';
 import { succeed } from '../../tools/lab/etcd-api/snapshots.js';
 import { Pair, revisionOf, type Tool } from '../../tools/lab/move/pair.js';
 import { RandomWrites } from '../../tools/lab/move/random-writes.js';
-import { needs } from '../support/programs.js';
+import { needs, programPath } from '../support/programs.js';
 
 /* `move` and `import` beside a real etcd, under random writes and kills. RUNS=N sets the runs of each, SEED=N the choices. */
 
@@ -15,7 +15,9 @@ const seed = Number(process.env['SEED'] ?? Math.floor(Math.random() * 2 ** 31));
 const runs = Number(process.env['RUNS'] ?? 4);
 /** Of each store in a move. */
 const members = Number(process.env['MEMBERS'] ?? 3);
-const options = () => ({ ...needs('etcd'), timeout: 120_000 * (runs + 1) });
+/** After so many switches, both stores are made again. */
+const switchesMax = 4;
+const options = () => ({ ...needs('etcd', 'etcdutl'), timeout: 120_000 * (runs + 1) });
 t.setTimeout(0);
 
 function stopAfter(t: Test, pair: Pair, writes: RandomWrites): void {
@@ -29,18 +31,6 @@ function stopAfter(t: Test, pair: Pair, writes: RandomWrites): void {
 function written(writes: RandomWrites): Promise<unknown> {
   const wanted = writes.acknowledged.length + 3;
   return until('a store takes writes', () => writes.acknowledged.length >= wanted);
-}
-
-async function restartLeader(pair: Pair, ofEtcd: boolean): Promise<void> {
-  const lab = ofEtcd ? pair.etcd : pair.ours;
-  let leader = ofEtcd ? 's1' : ((await lab.client().members()).members[0]?.id ?? 's1');
-  for (const id of ofEtcd ? lab.ids : [])
-    if (/^etcd_server_is_leader 1/m.test(await lab.metrics(id))) leader = id;
-  await lab.kill(leader);
-  if (!ofEtcd) return lab.launch(leader);
-  lab.start(leader);
-  // A fenced etcd fails its health check.
-  await until('etcd answers', async () => (await lab.fetch(leader, '/version')).ok);
 }
 
 /** Resolves shortly before or after the fence of this switch, or when it has exited. */
@@ -60,72 +50,134 @@ async function lostWrites(writes: RandomWrites, active: EtcdClient): Promise<rea
   return acknowledged.filter((key) => !present.has(key));
 }
 
-t.test(
-  `after each switch the stores are equal, and have every write (seed ${seed})`,
-  options(),
-  async (t) => {
-    const random = new SeededRandom(seed);
-    const pair = await Pair.start({ count: members });
-    // The way back needs a follower within each TTL.
-    const writes = new RandomWrites(random.fork(), [60, 120]);
-    stopAfter(t, pair, writes);
-    const [etcd, ours] = [await pair.client(pair.etcd), await pair.client(pair.ours)];
-    writes.start(etcd);
-    await written(writes);
-    await pair.restore();
-    let follower: Tool | undefined;
-    for (let run = 0; run < runs; run += 1) {
-      const isBack = run % 2 === 1;
-      const restartFollower = async (): Promise<void> => {
-        await follower?.kill();
-        follower = await pair
-          .move('follow', ...(isBack ? ['--etcd-is-closed'] : []))
-          .says(/copying|nothing is copied/);
-      };
-      const switching = (): Tool => pair.move('switch', `--to=${isBack ? 'etcd' : 'keychaindb'}`);
-      // Both stores get writes, unless the operator has closed etcd.
-      await writes.stop();
-      writes.start(...(isBack ? [ours] : [etcd, ours]));
-      // After a switch to etcd the follower turns around by itself.
-      if (isBack || run === 0) await restartFollower();
-      await written(writes);
+const quiet = { key: Buffer.from('quiet/'), range_end: Buffer.from('quiet0') };
 
-      const first = switching();
-      await nearFence(first, isBack ? ours : etcd, random);
-      const faults = {
-        switch: () => first.kill(),
-        follower: () => follower?.kill(),
-        head: () => restartLeader(pair, false),
-        leader: () => restartLeader(pair, true),
-      };
-      // The first run in each direction has all faults.
-      const chosen = Object.entries(faults).filter(
-        ([name]) => run < 2 || random.chance(name === 'switch' ? 0.6 : 0.25),
-      );
-      await Promise.all(chosen.map(([, fault]) => fault()));
-      if (chosen.some(([name]) => name === 'follower')) await restartFollower();
-      let last = first;
-      for (let tries = 0; (await last.exited) !== 0; tries += 1) {
-        assert(tries < 4, `${last.output}\n${follower?.output}`);
-        last = switching();
-      }
-      // etcd is fenced, or still closed.
-      const revision = await until('etcd answers', async () =>
-        revisionOf(await etcd.call('Range', { key: Buffer.of(0) })),
-      );
-      await pair.assertEqualAt(revision);
-      writes.open = [etcd, ours];
-      await written(writes);
-      t.same(
-        await lostWrites(writes, isBack ? etcd : ours),
-        [],
-        `revision ${revision}; killed: ${chosen.map(([name]) => name)}${/earlier switch/.test(last.output) ? '; behind the fence' : ''}`,
-      );
-      assert(follower?.isRunning, follower?.output);
-      writes.compactsBelow = revision;
+/** A watch of keys that change only here goes on at this store. Resolves with its next revision. */
+async function resumeQuietWatch(active: EtcdClient, from: number): Promise<number> {
+  const put = await until('a put', () => succeed(active, 'Put', { key: quiet.key }));
+  const watch = active.open('Watch');
+  watch.send({ create_request: { ...quiet, start_revision: from } });
+  const [created, changed] = (await watch.read(2)) as Fields[];
+  watch.cancel();
+  assert(
+    created?.['canceled'] === false && changed?.['canceled'] === false,
+    JSON.stringify([created, changed]),
+  );
+  return revisionOf(put) + 1;
+}
+
+/** The member that the follower uses hangs, and is restarted when the copy has gone on without it. */
+async function hangMember(pair: Pair, writes: RandomWrites, copy: EtcdClient): Promise<void> {
+  const id = pair.etcd.ids.at(-1) ?? '';
+  pair.etcd.signal(id, 'SIGSTOP');
+  await written(writes);
+  const key = Buffer.from(writes.acknowledged.at(-1) ?? '');
+  const isCopied = async (): Promise<boolean> =>
+    (await copy.call('Range', { key, serializable: true }))['count'] === '1';
+  await until('the copy goes on', isCopied, 90_000, 200);
+  await pair.restart(pair.etcd, id);
+}
+
+/** Resolves when the fence stands after the alarm NOSPACE. */
+async function fellFence(pair: Pair, etcd: EtcdClient): Promise<void> {
+  await pair.disarmNoSpace();
+  const refusal = async () =>
+    (await etcd.call('DeleteRange', { key: Buffer.from('absent') }))['error'];
+  await until('the fence stands', async () => /corrupt/.test(`${await refusal()}`));
+}
+
+for (let first = 0; first < runs; first += switchesMax) {
+  const random = new SeededRandom(seed + first);
+  // The first pair of stores has every draw.
+  const drawn = ['restored', 'compacted', 'quota', 'hung'].filter(
+    () => first === 0 || random.chance(0.5),
+  );
+  t.test(
+    `after each switch the stores are equal, and have every write (seed ${seed}; ${drawn})`,
+    options(),
+    (t) => moveAtRandom(t, random, drawn, Math.min(switchesMax, runs - first)),
+  );
+}
+
+async function moveAtRandom(
+  t: Test,
+  random: SeededRandom,
+  drawn: readonly string[],
+  switches: number,
+): Promise<void> {
+  const flags = drawn.includes('quota') ? [`--quota-backend-bytes=${32 << 20}`] : [];
+  const pair = await Pair.start({ count: members, flags, etcdFlags: flags });
+  // The way back needs a follower within each TTL.
+  const writes = new RandomWrites(random.fork(), [60, 120]);
+  stopAfter(t, pair, writes);
+  if (drawn.includes('restored')) await pair.restoreEtcd(programPath('etcdutl'), 10 ** 9);
+  const [etcd, ours] = [await pair.client(pair.etcd), await pair.client(pair.ours)];
+  writes.start(etcd);
+  await written(writes);
+  if (drawn.includes('compacted')) await succeed(etcd, 'Compact', { revision: writes.newest });
+  let quietFrom = revisionOf(await succeed(etcd, 'Put', { key: quiet.key })) + 1;
+  await written(writes);
+  await pair.restore();
+  let follower: Tool | undefined;
+  for (let run = 0; run < switches; run += 1) {
+    const isBack = run % 2 === 1;
+    const restartFollower = async (): Promise<void> => {
+      await follower?.kill();
+      follower = await pair
+        .move('follow', ...(isBack ? ['--etcd-is-closed'] : []))
+        .says(/copying|nothing is copied/);
+    };
+    const switching = (): Tool => pair.move('switch', `--to=${isBack ? 'etcd' : 'keychaindb'}`);
+    // Both stores get writes, unless the operator has closed etcd.
+    await writes.stop();
+    writes.start(...(isBack ? [ours] : [etcd, ours]));
+    // After a switch to etcd the follower turns around by itself.
+    if (isBack || run === 0) await restartFollower();
+    await written(writes);
+    if (drawn.includes('hung') && members > 1 && run < 2)
+      await hangMember(pair, writes, isBack ? etcd : ours);
+
+    const first = switching();
+    await nearFence(first, isBack ? ours : etcd, random);
+    const faults = {
+      switch: () => first.kill(),
+      follower: () => follower?.kill(),
+      head: () => pair.restartLeader(pair.ours),
+      leader: () => pair.restartLeader(pair.etcd),
+    };
+    // The first run in each direction has all faults.
+    const chosen = Object.entries(faults).filter(
+      ([name]) => run < 2 || random.chance(name === 'switch' ? 0.6 : 0.25),
+    );
+    await Promise.all(chosen.map(([, fault]) => fault()));
+    if (chosen.some(([name]) => name === 'follower')) await restartFollower();
+    let last = first;
+    for (let tries = 0; (await last.exited) !== 0; tries += 1) {
+      assert(tries < 4, `${last.output}\n${follower?.output}`);
+      last = switching();
     }
-  },
-);
+    // etcd is fenced, or still closed.
+    const revision = await until('etcd answers', async () =>
+      revisionOf(await etcd.call('Range', { key: Buffer.of(0) })),
+    );
+    await pair.assertEqualAt(revision);
+    quietFrom = await resumeQuietWatch(isBack ? etcd : ours, quietFrom);
+    if (drawn.includes('quota') && !isBack) {
+      await writes.stop();
+      await fellFence(pair, etcd);
+      writes.start(ours);
+    }
+    writes.open = [etcd, ours];
+    await written(writes);
+    t.same(
+      await lostWrites(writes, isBack ? etcd : ours),
+      [],
+      `revision ${revision}; killed: ${chosen.map(([name]) => name)}${/earlier switch/.test(last.output) ? '; behind the fence' : ''}`,
+    );
+    assert(follower?.isRunning, follower?.output);
+    writes.compactsBelow = revision;
+  }
+}
 
 t.test(`an import that exits with 0 leaves equal stores (seed ${seed})`, options(), async (t) => {
   const random = new SeededRandom(seed);

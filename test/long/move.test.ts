@@ -153,6 +153,61 @@ t.test('a burst of writes leaves all members of both stores equal', needs('etcd'
   });
 });
 
+t.test('a fence that falls is reported, and raised again', needs('etcd'), async (t) => {
+  const pair = await start(t);
+  await pair.restore();
+  const etcd = await pair.client(pair.etcd);
+  const isFenced = async (): Promise<boolean> =>
+    /corrupt/.test(`${(await etcd.call('DeleteRange', { key }))['error']}`);
+  const disarm = async (): Promise<void> => {
+    const { alarms } = await succeed(etcd, 'Alarm', { action: 'GET' });
+    for (const alarm of alarms as Fields[])
+      await succeed(etcd, 'Alarm', { ...alarm, action: 'DEACTIVATE' });
+  };
+  await pair.move('switch', '--to=keychaindb').exitsWith(0);
+  await pair.disarmNoSpace();
+  const stands = await isFenced();
+  t.match(
+    await pair.move('status', '-o', 'json').exitsWith(stands ? 0 : 6),
+    `"etcdFenced":${stands}`,
+  );
+  const follower = pair.move('follow');
+  await until('the fence stands', isFenced);
+  await follower.kill();
+  await disarm();
+  t.match(await pair.move('status').exitsWith(6), /both stores take writes/);
+  await pair.move('follow').says(/had fallen, and is raised again/);
+  t.ok(await isFenced());
+  await pair.move('follow', '--etcd-is-closed').says(/copying/);
+  await pair.assertEqualAt(await put(await pair.client(pair.ours)));
+  await pair.move('switch', '--to=etcd').exitsWith(0);
+  t.notOk(await isFenced());
+});
+
+t.test('a compaction reaches the copy, in both directions', needs('etcd'), async (t) => {
+  const pair = await start(t);
+  await pair.bothWays(async (active, copy) => {
+    const [older, revision] = [await put(active), await put(active), await put(active)];
+    await pair.assertEqualAt(revision);
+    await succeed(active, 'Compact', { revision });
+    const errorAt = async (at = 0) =>
+      `${(await copy.call('Range', { key, revision: at }))['error']}`;
+    await until('the copy is compacted', async () => /compacted/.test(await errorAt(older)));
+    t.equal(await errorAt(revision), 'undefined');
+  });
+});
+
+t.test('an etcd that was restored with a bump moves', needs('etcd', 'etcdutl'), async (t) => {
+  const pair = await start(t);
+  await put(await pair.client(pair.etcd));
+  await pair.restoreEtcd(programPath('etcdutl'), 10 ** 9);
+  await pair.bothWays(async (active) => {
+    const revision = await put(active);
+    t.ok(revision > 10 ** 9);
+    await pair.assertEqualAt(revision);
+  });
+});
+
 t.test('after a stray write only a copy leads back', needs('etcd'), async (t) => {
   const pair = await start(t);
   await pair.restore();

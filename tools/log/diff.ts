@@ -1,8 +1,8 @@
 import { equalBytes, toMapKey } from '../../src/base/bytes.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { exitCodes } from '../../src/base/exit-codes.js';
-import { compareKeys } from '../../src/base/key-order.js';
 import { shown } from '../../src/base/output-text.js';
+import { mergeByKey } from '../../src/base/sequences.js';
 import { objectDigest } from '../../src/chain/store/state-hash.js';
 import type { Envelope } from '../../src/gen/keychaindb/v1/log.js';
 import type { FolderKind } from '../../src/log/directory/data-folder.js';
@@ -146,8 +146,6 @@ interface StatesCompared {
   readonly differences: readonly StateDifference[];
 }
 
-type Stored = readonly [key: Uint8Array, object: KeyValue];
-
 /** Compares the objects of the stores. A key that may have been written after the common watermark is left out. */
 async function compareStates(
   a: LogFolder,
@@ -209,17 +207,15 @@ async function* merged(
   a: LogFolder,
   b: LogFolder,
 ): AsyncGenerator<readonly [Uint8Array, KeyValue | undefined, KeyValue | undefined]> {
-  const left = a.objects((await watermarkOf(a))?.index ?? 0)[Symbol.asyncIterator]();
-  const right = b.objects((await watermarkOf(b))?.index ?? 0)[Symbol.asyncIterator]();
-  let one: IteratorResult<Stored> = await left.next();
-  let other: IteratorResult<Stored> = await right.next();
-  while (one.done !== true || other.done !== true) {
-    const order = compareKeys(one.value?.[0], other.value?.[0]);
-    const key = (order <= 0 ? one.value : other.value)[0] as Uint8Array;
-    yield [key, order <= 0 ? one.value[1] : undefined, order >= 0 ? other.value[1] : undefined];
-    if (order <= 0) one = await left.next();
-    if (order >= 0) other = await right.next();
-  }
+  for await (const { key, left, right } of mergeByKey(keyedIn(a), keyedIn(b)))
+    yield [key, left?.object, right?.object];
+}
+
+async function* keyedIn(
+  folder: LogFolder,
+): AsyncIterable<{ readonly key: Uint8Array; readonly object: KeyValue }> {
+  for await (const [key, object] of folder.objects((await watermarkOf(folder))?.index ?? 0))
+    yield { key, object };
 }
 
 function objectText(object: KeyValue | undefined): string {

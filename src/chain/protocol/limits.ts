@@ -26,9 +26,7 @@ export const sessionsMax = 65_536;
 export const crowdedSilenceMs = 2 * deadlineMsMax;
 /** Clients that one entry expires. */
 export const expiredInEntryMax = 1_024;
-/** Leases, and bytes of the keys of one lease: the entry that ends it names them all. */
-export const leasesMax = 200_000;
-export const leaseKeyBytesMax = 4 << 20;
+export { leaseKeyBytesMax, leasesMax } from '../../base/limits.js';
 /** The head looks for leases that are over every so many milliseconds, and ends so many of them: 1,000 a second. */
 export const leaseLookMs = 256;
 export const leasesInBlockMax = 256;

@@ -21,6 +21,7 @@ import type { ChainInput } from '../protocol/inputs.js';
 import { whyNotPermitted } from '../protocol/permission.js';
 import { isConfirmed, isReplica, isUpToDate, nextTicket } from '../protocol/replica-reads.js';
 import type { NodeState } from '../protocol/state.js';
+import { hasMissedNothing } from './before-snapshot.js';
 import { CatchUp, compacted } from './catch-up.js';
 import { type ClientWatch, Feed, type FeedOptions, type Reader, type WatchMeter } from './feed.js';
 import { ProgressRequests } from './progress.js';
@@ -285,7 +286,8 @@ export class Watches {
 
   #begin(watch: ClientWatch): void {
     const { ledger } = this.#options.state;
-    this.#skipToSnapshot(watch);
+    if (hasMissedNothing(ledger, this.#options.history.index, watch))
+      watch.next = ledger.historyFrom + 1;
     const isPast = watch.next > 0 && watch.next <= ledger.committedRevision;
     if (!isPast && this.#replaying.has(watch.reader)) return;
     const error = this.#refusal(watch);
@@ -309,20 +311,6 @@ export class Watches {
     const live = this.#live ?? this.#feed(ledger.watermark, ledger.committedRevision);
     live.watches.add(watch);
     void this.#follow(live);
-  }
-
-  /**
-   * M1: the waiter for a lock comes from etcd with a watch that may be older than the snapshot, and gives up if that is refused. If
-   * the snapshot has its key with a still older revision, the watch has missed nothing.
-   */
-  #skipToSnapshot(watch: ClientWatch): void {
-    const { state, history } = this.#options;
-    const { historyFrom, committedUsers } = state.ledger;
-    if (committedUsers.standby?.snapshotRevision !== historyFrom) return;
-    if (watch.keys.type !== 'key' || watch.next > historyFrom) return;
-    const version = history.index.find(watch.keys.name, historyFrom);
-    const isIntact = version !== undefined && !version.isDamaged;
-    if (isIntact && version.revision < watch.next) watch.next = historyFrom + 1;
   }
 
   #refusal(watch: ClientWatch): KeychainError | undefined {

@@ -1,8 +1,9 @@
 import { equalBytes, toHex } from '../../base/bytes.js';
-import { every, pause, systemClock } from '../../base/clock.js';
+import { every, systemClock } from '../../base/clock.js';
 import { isUnanswered, KeychainError } from '../../base/errors.js';
 import { firstReleaseWith } from '../../base/legacy.js';
 import { Progress } from '../../base/progress.js';
+import { repeat } from '../../base/sequences.js';
 import { say } from '../../base/terminal-text.js';
 import type { KeychainClient } from '../../client/client.js';
 import { copyLocalState } from '../../copy/backup/local-copy.js';
@@ -264,15 +265,18 @@ class Survivors {
 
   async #retried<Result>(step: string, attempt: () => Promise<Result>): Promise<Result> {
     const deadline = systemClock.monotonic() + this.#flags.timeout;
-    let last = '';
-    const stopNotices = every(systemClock, noticeMs, () => say(`${step}${last}`));
+    let last: KeychainError | undefined;
+    const stopNotices = every(systemClock, noticeMs, () =>
+      say(last ? `${step}: ${last.message}` : step),
+    );
     try {
-      for (; ; await pause(systemClock, pauseMs)) {
+      for await (const _ of repeat(systemClock, pauseMs)) {
         const result = await attempt().catch(KeychainError.from);
         if (!(result instanceof KeychainError)) return result;
-        if (!isUnanswered(result) || systemClock.monotonic() > deadline) throw result;
-        last = `: ${result.message}`;
+        last = result;
+        if (!isUnanswered(last) || systemClock.monotonic() > deadline) break;
       }
+      throw last;
     } finally {
       stopNotices();
     }

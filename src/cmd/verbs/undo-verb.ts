@@ -4,11 +4,11 @@ import { KeychainError } from '../../base/errors.js';
 import { exitCodes } from '../../base/exit-codes.js';
 import { textOrHex } from '../../base/output-text.js';
 import { counted, Progress } from '../../base/progress.js';
+import { atOnce } from '../../base/sequences.js';
 import { option, quoted } from '../../base/shell-command.js';
 import { escaped, say } from '../../base/terminal-text.js';
 import type { KeychainClient } from '../../client/client.js';
 import { readerOutageMs } from '../../copy/archive/archive.js';
-import { atOnce } from '../../copy/import/at-once.js';
 import {
   clockAheadMs,
   type Moment,

@@ -1,11 +1,12 @@
 import type { Clock } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
+import { repeat } from '../../base/sequences.js';
 import { BlocksDropped } from '../../log/event-log.js';
 
-/** The pause after a failure doubles within these bounds. */
-const backoff = { firstMs: 250, lastMs: 5_000 };
+/** The pause after a failure doubles, up to a bound. */
+const backoffMs = (tried: number): number => Math.min(250 * 2 ** (tried - 1), 5_000);
 
-/** Background loops that retry their steps, and stop together. They have no timers: call `tick` several times a second. */
+/** Background loops that retry their steps, and stop together. Call `tick` several times a second: it ends their waits. */
 export class Loops {
   /** By the name of the work: why its last attempt has failed. */
   readonly errors = new Map<string, string>();
@@ -30,11 +31,11 @@ export class Loops {
   }
 
   start(name: string, step: () => Promise<void>): void {
-    const repeat = async (): Promise<void> => {
+    const loop = async (): Promise<void> => {
       // `retried` has reported every error but that of the stop.
       while (!this.signal.aborted) await this.retried(name, Infinity, step).catch(() => undefined);
     };
-    this.#running.push(repeat());
+    this.#running.push(loop());
   }
 
   tick(): void {
@@ -66,7 +67,7 @@ export class Loops {
   }
 
   async retried(name: string, tries: number, work: () => Promise<void>): Promise<void> {
-    for (let tried = 1; ; tried += 1) {
+    for await (const tried of repeat(this.#clock, backoffMs, this.signal)) {
       try {
         await work();
         this.errors.delete(name);
@@ -74,9 +75,9 @@ export class Loops {
       } catch (error) {
         if (tried >= tries) throw error;
         this.errors.set(name, this.report(error));
-        await this.pause(Math.min(backoff.firstMs * 2 ** (tried - 1), backoff.lastMs));
       }
     }
+    this.signal.throwIfAborted();
   }
 
   /** One attempt, whose failure does not end the step. */

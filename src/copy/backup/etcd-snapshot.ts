@@ -1,21 +1,17 @@
 import { createHash } from 'node:crypto';
 import { noBytes, toMapKey } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
-import {
-  keyBytesCeiling,
-  keyBytesMaxDefault,
-  valueBytesCeiling,
-  valueBytesMaxDefault,
-} from '../../base/limits.js';
 import { Lease, Role, User } from '../../gen/etcdstorage/storage.js';
-import type { AuthState } from '../../gen/keychaindb/v1/auth.js';
+import type { AuthState, ChangedSpan } from '../../gen/keychaindb/v1/auth.js';
 import type { RangeEntry } from '../../gen/keychaindb/v1/kv.js';
 import { KeyValue } from '../../gen/mvccpb/kv.js';
 import { fromBcrypt } from '../../model/auth/password.js';
 import { fromState, toState } from '../../model/auth/users.js';
-import { keyBytesFlag, pageBytesMax, valueBytesFlag } from '../../model/operations/limits.js';
+import { ChangeSummary } from '../../model/operations/earlier-changes.js';
+import { pageBytesMax } from '../../model/operations/limits.js';
 import { entryOf, roleOf } from '../import/source.js';
 import { BboltFile, damaged, type FileBytes } from './bbolt.js';
+import { KeyLimits, leaseWarnings, passwordWarnings } from './etcd-limits.js';
 import { etcdBlockBytes, type Part, sha256Bytes } from './snapshot-format.js';
 
 /* The file of `etcdctl snapshot save`, of etcd 3.4 to 3.7, as the parts of a backup. */
@@ -35,6 +31,15 @@ const hashedBytes = 1 << 20;
 const runBytesMax = 64 << 20;
 const liveKeyBytes = 100;
 
+/** A put or deletion in etcd's history. */
+interface HistoryRecord extends LiveKey {
+  readonly stored: KeyValue;
+  readonly revision: number;
+  readonly isPut: boolean;
+  /** The key has this version in the snapshot. */
+  readonly isLive: boolean;
+}
+
 /** Where the file has the newest record of a key. */
 interface LiveKey {
   readonly name: string;
@@ -43,7 +48,7 @@ interface LiveKey {
 }
 
 /**
- * Throws CORRUPT, and BAD_REQUEST if no flag lets a server take a key or value.
+ * Throws CORRUPT, and BAD_REQUEST if no flag lets a server take a key, a value or a lease. All checks and warnings come before the first part.
  * @param at when the file was written, in milliseconds since 1970
  */
 export function* etcdPartsOf(
@@ -55,14 +60,30 @@ export function* etcdPartsOf(
   if (options.skipHashCheck !== true) checkHash(file);
   try {
     const version = `etcd ${valueIn(bolt, 'cluster', 'clusterVersion') ?? ''}`.replace(/\.0$/, '');
-    yield { $case: 'begin', value: { clusterId: noBytes, version, strictFlags: true } };
-    const keys = yield* keyParts(inKeyOrder(file, liveKeys(bolt)), options);
     const leases = Array.from(bolt.descending('lease'), ([, bytes]) => Lease.decode(bytes));
     if (leases.some(({ id, ttlSeconds }) => id === '0' || ttlSeconds < 1))
       throw new Error('a lease is malformed');
-    const users = usersOf(bolt, options);
+    const accounts = Array.from(bolt.descending('authUsers'), ([, bytes]) => User.decode(bytes));
+    const { spans, warnings } = survey(bolt);
+    const { warn } = options;
+    if (warn !== undefined)
+      for (const text of [
+        ...warnings,
+        ...leaseWarnings(leases.length),
+        ...passwordWarnings(accounts),
+      ])
+        warn(text);
+    yield { $case: 'begin', value: { clusterId: noBytes, version, strictFlags: true } };
+    const keys = yield* keyParts(inKeyOrder(file, recordsIn(bolt)));
+    const compactedRevision = compactedRevisionOf(bolt);
+    const [last] = bolt.descending('key');
+    // A compaction may have removed the last revision, if that was a deletion.
+    const revision = Math.max(1, compactedRevision, last ? revisionIn(last[0]) : 0);
+    const users = {
+      ...usersOf(bolt, accounts),
+      earlierChanges: { compactedRevision, revision, spans },
+    };
     yield { $case: 'others', value: { leases, users } };
-    const revision = newestRevision(bolt);
     yield {
       $case: 'end',
       value: { revision, keys, leases: leases.length, users: users.users.length, at },
@@ -88,21 +109,10 @@ function checkHash(file: FileBytes): void {
 }
 
 /** Returns the number of keys. */
-function* keyParts(
-  entries: Iterable<RangeEntry>,
-  { warn }: EtcdFileOptions,
-): Generator<Part, number> {
-  const limits = [
-    new SizeLimit('key', keyBytesFlag, { usual: keyBytesMaxDefault, ceiling: keyBytesCeiling }),
-    new SizeLimit('value', valueBytesFlag, {
-      usual: valueBytesMaxDefault,
-      ceiling: valueBytesCeiling,
-    }),
-  ];
+function* keyParts(entries: Iterable<RangeEntry>): Generator<Part, number> {
   let put: RangeEntry[] = [];
   let [keys, bytes] = [0, 0];
   for (const entry of entries) {
-    for (const limit of limits) limit.check(entry);
     put.push(entry);
     keys += 1;
     bytes += entry.key.length + entry.value.length;
@@ -111,45 +121,65 @@ function* keyParts(
     [put, bytes] = [[], 0];
   }
   if (put.length > 0) yield { $case: 'keys', value: { put, deleted: [] } };
-  for (const { warning } of limits) if (warning !== undefined) warn?.(warning);
   return keys;
+}
+
+/** A pass of its own over history, so that a restore has written nothing when it is refused. */
+function survey(bolt: BboltFile): {
+  readonly spans: readonly ChangedSpan[];
+  readonly warnings: readonly string[];
+} {
+  const compactedRevision = compactedRevisionOf(bolt);
+  const [limits, summary] = [new KeyLimits(), new ChangeSummary()];
+  for (const record of recordsIn(bolt)) {
+    if (record.isLive) limits.check(record.stored);
+    // An older put is followed by a newer one or by a deletion.
+    if (record.revision > compactedRevision && (record.isLive || !record.isPut))
+      summary.add(record.name, record);
+  }
+  return { spans: summary.spans, warnings: limits.warnings() };
 }
 
 /**
  * Walks history from the newest write to the oldest, so the first record of a key decides. A key is remembered only until its version
  * 1: the record before that one can only be a deletion.
  */
-function* liveKeys(bolt: BboltFile): Iterable<LiveKey> {
+function* recordsIn(bolt: BboltFile): Iterable<HistoryRecord> {
   const decided = new Set<string>();
   for (const [place, bytes, position] of bolt.descending('key')) {
+    // `etcdutl snapshot restore --bump-revision` marks its revision with an empty record, which no compaction removes.
+    if (bytes.length === 0 && place.length === putNameBytes) continue;
     const stored = KeyValue.decode(bytes);
+    const revision = revisionIn(place);
     const name = toMapKey(stored.key);
     const isPut = place.length === putNameBytes;
     const isValid = isPut
-      ? stored.modRevision === revisionIn(place) && stored.version > 0 && stored.createRevision > 0
+      ? stored.modRevision === revision && stored.version > 0 && stored.createRevision > 0
       : place.length === putNameBytes + 1;
-    if (!isValid || name === '') throw new Error(`revision ${revisionIn(place)} is malformed`);
-    if (isPut && !decided.has(name)) yield { name, position, length: bytes.length };
+    if (!isValid || name === '') throw new Error(`revision ${revision} is malformed`);
+    const isLive = isPut && !decided.has(name);
+    yield { name, position, length: bytes.length, stored, revision, isPut, isLive };
     if (isPut && stored.version === 1) decided.delete(name);
     else decided.add(name);
   }
 }
 
 /** Reads the keys in sorted runs. In the order of their revisions, RocksDB's compactions would write each value several times. */
-function* inKeyOrder(file: FileBytes, keys: Iterable<LiveKey>): Iterable<RangeEntry> {
-  for (const run of runsOf(keys)) {
+function* inKeyOrder(file: FileBytes, records: Iterable<HistoryRecord>): Iterable<RangeEntry> {
+  for (const run of runsOf(records)) {
     run.sort((a, b) => (a.name < b.name ? -1 : 1));
     for (const { position, length } of run)
       yield entryOf(KeyValue.decode(file.read(position, length)));
   }
 }
 
-function* runsOf(keys: Iterable<LiveKey>): Iterable<LiveKey[]> {
+function* runsOf(records: Iterable<HistoryRecord>): Iterable<LiveKey[]> {
   let run: LiveKey[] = [];
   let bytes = 0;
-  for (const key of keys) {
-    run.push(key);
-    bytes += liveKeyBytes + key.name.length;
+  for (const { name, position, length, isLive } of records) {
+    if (!isLive) continue;
+    run.push({ name, position, length });
+    bytes += liveKeyBytes + name.length;
     if (bytes < runBytesMax) continue;
     yield run;
     [run, bytes] = [[], 0];
@@ -157,45 +187,11 @@ function* runsOf(keys: Iterable<LiveKey>): Iterable<LiveKey[]> {
   yield run;
 }
 
-/** Finds the largest key or value, if a server needs a flag for it. */
-class SizeLimit {
-  warning: string | undefined;
-  readonly #part: 'key' | 'value';
-  readonly #flag: string;
-  readonly #ceiling: number;
-  #largest: number;
-
-  constructor(part: 'key' | 'value', flag: string, bytes: { usual: number; ceiling: number }) {
-    this.#part = part;
-    this.#flag = flag;
-    this.#ceiling = bytes.ceiling;
-    this.#largest = bytes.usual;
-  }
-
-  check(entry: RangeEntry): void {
-    const { length } = entry[this.#part];
-    if (length <= this.#largest) return;
-    const name = JSON.stringify(Buffer.from(entry.key.subarray(0, 200)).toString());
-    const what = `${name}: the ${this.#part} has ${length} bytes`;
-    if (length > this.#ceiling) {
-      const message = `${what}, and ${this.#flag} allows ${this.#ceiling} at most: delete the key in etcd, and take another snapshot`;
-      throw new KeychainError('BAD_REQUEST', message);
-    }
-    this.#largest = length;
-    this.warning = `${what}: start all servers with ${this.#flag} ${length} or more`;
-  }
-}
-
-/** A compaction may have removed the last revision, if that was a deletion. */
-function newestRevision(bolt: BboltFile): number {
-  const [last] = bolt.descending('key');
-  const compactions = ['scheduledCompactRev', 'finishedCompactRev'].map((name) =>
+function compactedRevisionOf(bolt: BboltFile): number {
+  const places = ['scheduledCompactRev', 'finishedCompactRev'].map((name) =>
     valueIn(bolt, 'meta', name),
   );
-  return Math.max(
-    1,
-    ...[last?.[0], ...compactions].map((place) => (place ? revisionIn(place) : 0)),
-  );
+  return Math.max(...places.map((place) => (place ? revisionIn(place) : 0)));
 }
 
 function revisionIn(place: Buffer): number {
@@ -204,17 +200,14 @@ function revisionIn(place: Buffer): number {
   return revision;
 }
 
-function usersOf(bolt: BboltFile, { warn }: EtcdFileOptions): AuthState {
+function usersOf(bolt: BboltFile, accounts: readonly User[]): AuthState {
   const revision = 1;
-  const users = Array.from(bolt.descending('authUsers'), ([, bytes]) => {
-    const { name, password: hash, roles } = User.decode(bytes);
-    const password = fromBcrypt(hash);
-    if (password === undefined && hash !== '')
-      warn?.(
-        `the password of ${JSON.stringify(name)} is no bcrypt hash: set one with \`keychaindb user passwd\``,
-      );
-    return { name, password, since: revision, roles };
-  });
+  const users = accounts.map(({ name, password, roles }) => ({
+    name,
+    password: fromBcrypt(password),
+    since: revision,
+    roles,
+  }));
   const roles = Array.from(bolt.descending('authRoles'), ([, bytes]) => {
     const { name, permissions } = Role.decode(bytes);
     return roleOf(name, permissions);

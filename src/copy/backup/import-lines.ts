@@ -1,10 +1,11 @@
 import { Type } from '@sinclair/typebox';
-import { equalBytes, toMapKey } from '../../base/bytes.js';
+import { equalBytes } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { checked, parseJson } from '../../base/json-input.js';
 import { isRemark, nearestName } from '../../base/nearest-name.js';
+import { atOnce, batches } from '../../base/sequences.js';
 import type { KeychainClient } from '../../client/keychain-client.js';
-import { atOnce } from '../import/at-once.js';
+import { writeGuarded } from '../write-guarded.js';
 
 /* Reads the lines that key-line.ts writes. It is a module of its own so that `export` starts without the schema library. */
 
@@ -43,9 +44,6 @@ interface NumberedLine extends KeyLine {
   readonly number: number;
 }
 
-/** Keys in a transaction, and bytes of them. */
-const keysMax = 128;
-const bytesMax = 1 << 20;
 const transactionsAtOnce = 8;
 const timeoutMs = 60_000;
 
@@ -55,46 +53,31 @@ const timeoutMs = 60_000;
  */
 export async function importLines(options: LinesImport): Promise<Imported> {
   const imported: Imported = { written: 0, equal: 0, kept: 0, leased: 0 };
-  await atOnce(partsOf(options, imported), transactionsAtOnce, async (part) => {
-    await store(options, part, imported);
+  const parts = batches(linesToStore(options, imported), {
+    bytesOf: ({ key, value }) => key.byteLength + value.byteLength,
+    // A transaction writes a key only once.
+    conflicts: ({ key }, part) => part.some((line) => equalBytes(line.key, key)),
+  });
+  await atOnce(parts, transactionsAtOnce, async (part) => {
+    for (const outcome of await writeGuarded(part, (lines) => store(options, lines)))
+      imported[outcome] += 1;
     options.progress(imported);
   });
   return imported;
 }
 
-async function* partsOf(
+async function* linesToStore(
   { name, lines }: LinesImport,
   imported: Imported,
-): AsyncIterable<readonly NumberedLine[]> {
-  let part: NumberedLine[] = [];
-  let names = new Set<string>();
-  let [number, bytes] = [0, 0];
-  try {
-    for await (const text of lines) {
-      number += 1;
-      if (text.trim() === '') continue;
-      const line = { ...parsedLine(text, `${name}, line ${number}`), number };
-      if (line.lease !== undefined) {
-        imported.leased += 1;
-        continue;
-      }
-      const size = line.key.byteLength + line.value.byteLength;
-      const isFull = part.length === keysMax || bytes + size > bytesMax;
-      // A transaction writes a key only once.
-      if (part.length > 0 && (isFull || names.has(toMapKey(line.key)))) {
-        yield part;
-        [part, names, bytes] = [[], new Set(), 0];
-      }
-      part.push(line);
-      names.add(toMapKey(line.key));
-      bytes += size;
-    }
-  } catch (thrown) {
-    // The lines before the wrong one are good.
-    if (part.length > 0) yield part;
-    throw thrown;
+): AsyncIterable<NumberedLine> {
+  let number = 0;
+  for await (const text of lines) {
+    number += 1;
+    if (text.trim() === '') continue;
+    const line = { ...parsedLine(text, `${name}, line ${number}`), number };
+    if (line.lease === undefined) yield line;
+    else imported.leased += 1;
   }
-  if (part.length > 0) yield part;
 }
 
 function parsedLine(text: string, place: string): KeyLine {
@@ -106,37 +89,34 @@ function parsedLine(text: string, place: string): KeyLine {
   }
 }
 
+type Outcome = 'written' | 'equal' | 'kept';
+
 async function store(
   { client, name, overwrite }: LinesImport,
   part: readonly NumberedLine[],
-  imported: Imported,
-): Promise<void> {
+): Promise<readonly Outcome[]> {
   try {
-    const others = await create(client, part, imported);
-    if (!overwrite) imported.kept += others.length;
-    else if (others.length > 0) {
-      const puts = others.map(({ key, value }) => ({ put: key, value }));
-      await client.txn({ success: puts }, { timeoutMs });
-      imported.written += others.length;
-    }
+    const outcomes = await create(client, part);
+    const others = part.filter((_, at) => outcomes[at] === 'kept');
+    if (!overwrite || others.length === 0) return outcomes;
+    const puts = others.map(({ key, value }) => ({ put: key, value }));
+    await client.txn({ success: puts }, { timeoutMs });
+    return outcomes.map((outcome) => (outcome === 'kept' ? 'written' : outcome));
   } catch (thrown) {
-    const { reason, message, metadata } = KeychainError.from(thrown);
+    const { reason, status, message, metadata } = KeychainError.from(thrown);
     const [first, last] = [part[0]?.number, part.at(-1)?.number];
-    const where = `${name}, lines ${first} to ${last}: ${message}`;
-    throw new KeychainError(
-      reason,
-      `${where}; import it again, which writes only what is missing`,
-      metadata,
-    );
+    const where = first === last ? `line ${first}` : `lines ${first} to ${last}`;
+    const before = status === 'INVALID_ARGUMENT' ? 'change the line or the limit, and ' : '';
+    const remedy = `${before}import it again, which writes only what is missing`;
+    throw new KeychainError(reason, `${name}, ${where}: ${message}; ${remedy}`, metadata);
   }
 }
 
-/** Writes the keys that are absent. Returns the lines of keys that have another value. */
+/** Writes the keys that are absent. */
 async function create(
   client: LinesImport['client'],
   part: readonly NumberedLine[],
-  imported: Imported,
-): Promise<readonly NumberedLine[]> {
+): Promise<readonly Outcome[]> {
   const steps = part.map(({ key, value }) => ({
     txn: {
       compare: [{ key, version: 0 }],
@@ -145,12 +125,10 @@ async function create(
     },
   }));
   const { results } = await client.txn({ success: steps }, { timeoutMs });
-  return part.filter(({ value }, i) => {
+  return part.map(({ value }, i) => {
     const { succeeded = false, results: found = [] } = results[i]?.txn ?? {};
-    const isEqual = !succeeded && equalBytes(found[0]?.object?.value ?? value, value);
-    if (succeeded) imported.written += 1;
-    else if (isEqual) imported.equal += 1;
-    return !succeeded && !isEqual;
+    if (succeeded) return 'written';
+    return equalBytes(found[0]?.object?.value ?? value, value) ? 'equal' : 'kept';
   });
 }
 

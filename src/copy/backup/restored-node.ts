@@ -215,7 +215,9 @@ function restoredUsers(
     lag: undefined,
     snapshotRevision: revision,
   };
-  return { ...users, standby: options.standby || isStandby(users) ? first : undefined };
+  const standby = options.standby || isStandby(users) ? first : undefined;
+  const isCurrent = standby !== undefined && users.earlierChanges?.revision === revision;
+  return { ...users, standby, earlierChanges: isCurrent ? users.earlierChanges : undefined };
 }
 
 /** Tokens of the old cluster don't count in the new one. */

@@ -10,6 +10,7 @@ import { syncFolder } from '../../log/engine/open-database.js';
 import { isBbolt } from './bbolt.js';
 import type { EtcdFileOptions } from './etcd-snapshot.js';
 import { etcdBlockBytes, type Part, PartEncoder, partsOf } from './snapshot-format.js';
+import { unpacked } from './unpacked.js';
 
 /* Snapshots in files and pipes. A pipe has no size, and cannot be synced or renamed: only the end marker shows that it is whole. */
 
@@ -100,10 +101,13 @@ export async function sendSnapshot<Result>(
   return { end, bytes };
 }
 
-/** The parts of a file of ours or of etcd, checked: see `partsOf` and `etcdPartsOf`. */
+/** The parts of a file of ours or of etcd, which may be compressed. They are checked: see `partsOf` and `etcdPartsOf`. */
 export async function* readSnapshot(file: string, options?: EtcdFileOptions): AsyncIterable<Part> {
-  const handle = await openToRead(file);
+  const given = await openToRead(file);
+  let handle = given;
   try {
+    const { mtimeMs } = await given.stat();
+    if (!isStream(file)) handle = (await unpacked(given, file)) ?? given;
     const found = await handle.stat();
     // etcd's file has a page for every 4 KiB: a trip to the thread pool for each would take most of the time.
     const readAt = (position: number, length: number): Buffer => {
@@ -112,23 +116,25 @@ export async function* readSnapshot(file: string, options?: EtcdFileOptions): As
     };
     if (found.isFile() && isBbolt(readAt(0, etcdBlockBytes))) {
       const { etcdPartsOf } = await import('./etcd-snapshot.js');
-      const savedAt = Math.max(0, Math.floor(found.mtimeMs));
+      const savedAt = Math.max(0, Math.floor(mtimeMs));
       yield* etcdPartsOf({ name: file, size: found.size, read: readAt }, savedAt, options);
       return;
     }
+    let position = found.isFile() ? 0 : null;
     const read = async (bytes: number): Promise<Uint8Array> => {
       const all = Buffer.allocUnsafe(bytes);
       let filled = 0;
       while (filled < bytes) {
-        const { bytesRead } = await handle.read(all, filled, bytes - filled);
+        const { bytesRead } = await handle.read(all, filled, bytes - filled, position);
         if (bytesRead === 0) break;
         filled += bytesRead;
+        if (position !== null) position += bytesRead;
       }
       return all.subarray(0, filled);
     };
     yield* partsOf({ name: file, read, ...(found.isFile() && { size: found.size }) });
   } finally {
-    await handle.close();
+    await Promise.all([...new Set([given, handle])].map((each) => each.close()));
   }
 }
 

@@ -111,6 +111,11 @@ export async function* partsOf(source: Source): AsyncIterable<Part> {
   );
 }
 
+/** Does a file of ours begin so, of any format? */
+export function isBackup(start: Buffer): boolean {
+  return start.toString('latin1', 0, kind.length) === kind;
+}
+
 async function readFirstLine({ name, read }: Source): Promise<void> {
   const bytes = Buffer.from(await read(firstLine.byteLength));
   const line = bytes.toString('latin1');
@@ -119,8 +124,11 @@ async function readFirstLine({ name, read }: Source): Promise<void> {
     const message = `${name} is a snapshot of etcd, which cannot be read from a pipe: save it to a file, and name the file`;
     throw new KeychainError('BAD_REQUEST', message);
   }
-  if (!line.startsWith(kind)) {
-    throw new KeychainError('BAD_REQUEST', `${name} is no snapshot of keychaindb`);
+  if (!isBackup(bytes)) {
+    throw new KeychainError(
+      'BAD_REQUEST',
+      `${name} is no snapshot of keychaindb or of etcd. A compressed snapshot is read only from a file, not from a pipe`,
+    );
   }
   const what = `${name} is a snapshot of a newer format than ${format}`;
   const message = `${what}: use the version of keychaindb that saved it, or a newer one`;

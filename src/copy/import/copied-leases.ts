@@ -1,7 +1,7 @@
 import type { Clock } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
+import { atOnce } from '../../base/sequences.js';
 import type { LeaseClient } from '../../client/keychain-client.js';
-import { atOnce } from './at-once.js';
 import type { Source } from './source.js';
 
 const callsMax = 64;

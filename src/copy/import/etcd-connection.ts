@@ -11,14 +11,17 @@ import {
   status,
 } from '@grpc/grpc-js';
 import { addressOf } from '../../base/address.js';
-import { type Clock, pause } from '../../base/clock.js';
+import { noBytes } from '../../base/bytes.js';
+import type { Clock } from '../../base/clock.js';
 import { KeychainError, type Reason } from '../../base/errors.js';
 import { withoutHttpProxy } from '../../base/http-proxy.js';
+import { repeat } from '../../base/sequences.js';
 import { AuthService } from '../../gen/etcdserverpb/auth.js';
+import { KVService, RangeRequest } from '../../gen/etcdserverpb/kv.js';
 import { BurstSender } from './burst.js';
 
 export interface EtcdAddress {
-  /** host:port of members of one cluster. One is used until it fails. */
+  /** host:port of members of one cluster. One is used until it fails or hangs. */
   readonly addresses: readonly string[];
   readonly user?: { readonly name: string; readonly password: string };
   /** PEM. Absent: without TLS. */
@@ -33,6 +36,10 @@ export interface EtcdAddress {
 const callMs = 20_000;
 const retryForMsDefault = 120_000;
 const retryMs = 200;
+/** When a call has waited so long, all members are probed, and each has this time to answer. A lease may last only seconds. */
+const suspicionMs = 500;
+const probeMs = 1_000;
+const probe = { ...RangeRequest.decode(noBytes), key: Uint8Array.of(0), countOnly: true };
 const duringElection = /etcdserver: (no leader|leader changed|request timed out)/;
 const channelOptions = {
   ...withoutHttpProxy,
@@ -47,6 +54,8 @@ interface Member {
   readonly address: string;
   readonly client: Client;
   readonly bursts: BurstSender;
+  /** Streams, and calls that may run twice: they are cancelled if the member hangs. */
+  readonly abandonable: Set<{ cancel(): void }>;
   /** Has the token of the user. */
   metadata?: Promise<Metadata> | undefined;
 }
@@ -55,7 +64,8 @@ interface Member {
 export class EtcdConnection {
   readonly #options: EtcdAddress;
   readonly #members: readonly Member[];
-  #failures = 0;
+  #member: Member;
+  #probing: Promise<void> | undefined;
   #hasAnswered = false;
   #isSilent = false;
 
@@ -67,16 +77,14 @@ export class EtcdConnection {
       address,
       client: clientOf(address, tls),
       bursts: new BurstSender(address, files, clock),
+      abandonable: new Set(),
     }));
+    this.#member = this.#members[0] as Member;
   }
 
   /** Of the member in use. */
   get address(): string {
     return this.#member.address;
-  }
-
-  get #member(): Member {
-    return this.#members[this.#failures % this.#members.length] as Member;
   }
 
   /** Repeats the call while etcd cannot answer it. Only for calls that may run twice. */
@@ -86,25 +94,28 @@ export class EtcdConnection {
   ): Promise<Response> {
     const { clock, say, retryForMs = retryForMsDefault } = this.#options;
     const until = clock.monotonic() + retryForMs;
-    for (let tries = 1; ; tries += 1) {
+    let error: KeychainError | undefined;
+    // Each member is tried once without a pause.
+    const pauseMs = (tries: number): number => (tries > this.#members.length ? retryMs : 0);
+    for await (const tries of repeat(clock, pauseMs)) {
       try {
-        const answer = await this.callOnce(method, request);
+        const answer = await this.#unary(method, request, { mayAbandon: true });
         if (this.#isSilent) say(`etcd at ${this.address} answers again`);
         this.#isSilent = false;
         return answer;
       } catch (thrown) {
-        const error = KeychainError.from(thrown);
-        if (error.status !== 'UNAVAILABLE') throw error;
-        this.#hasAnswered ||= duringElection.test(error.message);
-        if (tries <= this.#members.length) continue;
-        // The addresses may be wrong: say so at once.
-        if (!this.#hasAnswered) throw this.#neverReached(error);
-        if (clock.monotonic() > until) throw error;
-        if (!this.#isSilent) say(`${error.message}: trying again`);
-        this.#isSilent = true;
+        error = KeychainError.from(thrown);
       }
-      await pause(clock, retryMs);
+      if (error.status !== 'UNAVAILABLE') break;
+      this.#hasAnswered ||= duringElection.test(error.message);
+      if (tries <= this.#members.length) continue;
+      // The addresses may be wrong: say so at once.
+      if (!this.#hasAnswered) throw this.#neverReached(error);
+      if (clock.monotonic() > until) break;
+      if (!this.#isSilent) say(`${error.message}: trying again`);
+      this.#isSilent = true;
     }
+    throw error;
   }
 
   #neverReached({ reason, message }: KeychainError): KeychainError {
@@ -123,11 +134,57 @@ export class EtcdConnection {
     method: MethodDefinition<Request, Response>,
     request: Request,
   ): Promise<Response> {
-    return this.#atMember(async ({ client }, metadata) => {
-      const answer = await this.#send(client, method, request, metadata);
-      this.#hasAnswered = true;
-      return answer;
-    });
+    return this.#unary(method, request, { mayAbandon: false });
+  }
+
+  /** Makes the same call once at each member. Resolves with an answer or an error for each. */
+  callEach<Request, Response>(
+    method: MethodDefinition<Request, Response>,
+    request: Request,
+    timeoutMs: number,
+  ): Promise<readonly (Response | KeychainError)[]> {
+    const ask = (member: Member, metadata: Metadata): Promise<Response> =>
+      this.#send(member, method, request, metadata, { timeoutMs });
+    return Promise.all(
+      this.#members.map((member) =>
+        this.#atMember(ask, member, timeoutMs).catch((error: KeychainError) => error),
+      ),
+    );
+  }
+
+  async #unary<Request, Response>(
+    method: MethodDefinition<Request, Response>,
+    request: Request,
+    { mayAbandon }: { readonly mayAbandon: boolean },
+  ): Promise<Response> {
+    const { clock } = this.#options;
+    const member = this.#member;
+    const suspect = (): void => {
+      this.#probing ??= this.#leaveIfHung(member).finally(() => (this.#probing = undefined));
+      cancel = clock.after(suspicionMs, suspect);
+    };
+    let cancel = clock.after(suspicionMs, suspect);
+    const answer = await this.#atMember((_, metadata) =>
+      this.#send(member, method, request, metadata, { mayAbandon }),
+    ).finally(() => cancel());
+    this.#hasAnswered = true;
+    return answer;
+  }
+
+  /** A member hangs if it does not answer a read that another one answers. If all are slow, it is better to wait. */
+  async #leaveIfHung(suspect: Member): Promise<void> {
+    if (this.#members.length === 1) return;
+    const answers = (member: Member): Promise<boolean> =>
+      this.#send(member, KVService.range, probe, withLeader(), { timeoutMs: probeMs }).then(
+        () => true,
+        // The refusal of a read without a login is an answer.
+        (error: ServiceError) => failureOf(error, member.address).status !== 'UNAVAILABLE',
+      );
+    const isSound = await Promise.all(this.#members.map(answers));
+    const sound = this.#members.filter((_, at) => isSound[at]);
+    if (sound[0] === undefined || sound.includes(suspect)) return;
+    if (!sound.includes(this.#member)) this.#member = sound[0];
+    for (const call of suspect.abandonable) call.cancel();
   }
 
   /** Like `callOnce`, so many times at once. */
@@ -152,9 +209,13 @@ export class EtcdConnection {
     { path, requestSerialize, responseDeserialize }: MethodDefinition<Request, Response>,
     options: CallOptions = {},
   ): Promise<ClientDuplexStream<Request, Response>> {
-    return this.#atMember(async ({ client }, metadata) =>
-      client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, metadata, options),
-    );
+    return this.#atMember(async ({ client, abandonable }, metadata) => {
+      const stream = client.makeBidiStreamRequest(
+        ...([path, requestSerialize, responseDeserialize, metadata, options] as const),
+      );
+      abandonable.add(stream);
+      return stream.on('status', () => abandonable.delete(stream));
+    });
   }
 
   close(): void {
@@ -167,47 +228,60 @@ export class EtcdConnection {
   /** After a failure the next call goes to the next member, and logs in again. */
   async #atMember<Result>(
     work: (member: Member, metadata: Metadata) => Promise<Result>,
+    member = this.#member,
+    loginMs = callMs,
   ): Promise<Result> {
-    const member = this.#member;
     try {
-      member.metadata ??= this.#authenticate(member.client);
+      member.metadata ??= this.#authenticate(member, loginMs);
       return await work(member, await member.metadata);
     } catch (thrown) {
       const error = failureOf(thrown as ServiceError, member.address);
       if (error.status === 'UNAVAILABLE') {
         member.metadata = undefined;
-        if (member === this.#member) this.#failures += 1;
+        const next = this.#members[this.#members.indexOf(member) + 1] ?? this.#members[0];
+        if (member === this.#member) this.#member = next as Member;
       }
       throw error;
     }
   }
 
-  async #authenticate(client: Client): Promise<Metadata> {
-    const metadata = new Metadata();
-    // A member that is cut off then refuses calls, and cancels its watches.
-    metadata.set('hasleader', 'true');
+  async #authenticate(member: Member, timeoutMs: number): Promise<Metadata> {
+    const metadata = withLeader();
     const { user } = this.#options;
     if (user === undefined) return metadata;
-    const { token } = await this.#send(client, AuthService.authenticate, user, metadata);
-    metadata.set('token', token);
+    const login = this.#send(member, AuthService.authenticate, user, metadata, { timeoutMs });
+    metadata.set('token', (await login).token);
     return metadata;
   }
 
   #send<Request, Response>(
-    client: Client,
+    { client, abandonable }: Member,
     { path, requestSerialize, responseDeserialize }: MethodDefinition<Request, Response>,
     request: Request,
     metadata: Metadata,
+    { timeoutMs = callMs, mayAbandon = true }: { timeoutMs?: number; mayAbandon?: boolean },
   ): Promise<Response> {
-    const deadline = this.#options.clock.wall() + callMs;
+    const deadline = this.#options.clock.wall() + timeoutMs;
     return new Promise((resolve, reject) => {
-      client.makeUnaryRequest(
+      const call = client.makeUnaryRequest(
         ...([path, requestSerialize, responseDeserialize, request, metadata] as const),
         { deadline },
-        (error, answer) => (error === null ? resolve(answer as Response) : reject(error)),
+        (error, answer) => {
+          abandonable.delete(call);
+          if (error === null) resolve(answer as Response);
+          else reject(error);
+        },
       );
+      if (mayAbandon) abandonable.add(call);
     });
   }
+}
+
+/** A member that is cut off then refuses calls, and cancels its watches. */
+function withLeader(): Metadata {
+  const metadata = new Metadata();
+  metadata.set('hasleader', 'true');
+  return metadata;
 }
 
 function clientOf(address: string, tls: EtcdAddress['tls']): Client {

@@ -2,7 +2,8 @@ import { type ClientDuplexStream, type ServiceError, status } from '@grpc/grpc-j
 import { etcdLease, ownLease } from '../../api/etcd/keys.js';
 import { noBytes } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
-import { keyAfter } from '../../base/key-order.js';
+import { readAhead } from '../../base/sequences.js';
+import { onAbort } from '../../base/signals.js';
 import { AuthService } from '../../gen/etcdserverpb/auth.js';
 import { KVService, RangeRequest, type RangeResponse } from '../../gen/etcdserverpb/kv.js';
 import { LeaseService } from '../../gen/etcdserverpb/lease.js';
@@ -12,7 +13,9 @@ import {
   WatchService,
 } from '../../gen/etcdserverpb/watch.js';
 import { type Event, Event_EventType as EventType, type KeyValue } from '../../gen/mvccpb/kv.js';
+import type { KeyRange } from '../../model/operations/key-range.js';
 import { type EtcdAddress, EtcdConnection, failureOf } from './etcd-connection.js';
+import { Pages } from './pages.js';
 import {
   type Accounts,
   type Change,
@@ -25,11 +28,9 @@ import {
 const firstKey = Uint8Array.of(0);
 /** Through the last key. */
 const noEnd = Uint8Array.of(0);
-const pageKeysMax = 10_000;
-/** Bytes of a page, about. */
-const pageBytes = 1 << 20;
-/** Answers of a watch that wait: then etcd sends no more. */
-const answersMax = 64;
+/** While so much of a watch waits, etcd sends no more. An event takes some memory besides its key and values. */
+const unreadBytesMax = 16 << 20;
+const eventBytes = 256;
 
 /** Reads a running etcd. */
 export class EtcdSource implements Source {
@@ -37,6 +38,7 @@ export class EtcdSource implements Source {
   /** For this etcd reads each changed key again, which can take minutes after a large deletion. */
   protected readonly showsFormerLeases: boolean = true;
   readonly #user: EtcdAddress['user'];
+  #compacted = 1;
 
   constructor(options: EtcdAddress) {
     this.connection = new EtcdConnection(options);
@@ -53,19 +55,37 @@ export class EtcdSource implements Source {
     return (await this.#range(asked)).count;
   }
 
-  async *entries(revision: number, only: Partial<RangeRequest> = {}): AsyncIterable<KeyValue> {
-    let { key = firstKey } = only;
-    let limit = 16;
-    for (;;) {
-      const { kvs, more } = await this.#range({ rangeEnd: noEnd, ...only, key, limit, revision });
-      yield* kvs;
-      const last = kvs.at(-1);
-      if (!more || last === undefined) return;
-      key = keyAfter(last.key);
-      const bytes = kvs.reduce((sum, kv) => sum + kv.key.byteLength + kv.value.byteLength, 0);
-      const fitting = Math.floor((limit * pageBytes) / Math.max(1, bytes));
-      limit = Math.max(1, Math.min(fitting, 4 * limit, pageKeysMax));
+  async *entries(
+    revision: number,
+    { from = firstKey, to }: Partial<KeyRange> = {},
+    keysOnly = false,
+  ): AsyncIterable<KeyValue> {
+    const pages = new Pages({ from, to });
+    for (let page = pages.next; page !== undefined; page = pages.next) {
+      const { from: key, to: rangeEnd = noEnd, limit } = page;
+      const answer = await this.#range({ key, rangeEnd, limit, revision, keysOnly });
+      pages.read(answer);
+      yield* answer.kvs;
     }
+  }
+
+  /** The first revision that can still be read, or 1. etcd does not tell it, so a binary search finds it. */
+  async compactedRevision(): Promise<number> {
+    const isReadable = (revision: number): Promise<boolean> =>
+      this.#range({ key: firstKey, countOnly: true, revision }).then(
+        () => true,
+        (error: KeychainError) => (error.reason === 'COMPACTED' ? false : Promise.reject(error)),
+      );
+    let low = this.#compacted;
+    if (await isReadable(low)) return low;
+    let high = await this.newestRevision();
+    while (high - low > 1) {
+      const middle = Math.floor((low + high) / 2);
+      if (await isReadable(middle)) high = middle;
+      else low = middle;
+    }
+    this.#compacted = high;
+    return high;
   }
 
   #range(request: Partial<RangeRequest>): Promise<RangeResponse> {
@@ -111,23 +131,25 @@ export class EtcdSource implements Source {
 
   async *changes(from: number, signal: AbortSignal): AsyncIterable<readonly Change[]> {
     const stream = await this.connection.open(WatchService.watch);
-    const answers = new Answers(stream, this.connection.address);
-    const stop = (): void => stream.cancel();
-    signal.addEventListener('abort', stop);
+    const forget = onAbort(signal, () => stream.cancel());
+    const ahead = readAhead(eventsIn(stream, this.connection.address), {
+      bytesMax: unreadBytesMax,
+      bytesOf: bytesOfEvents,
+    });
     try {
       // In older releases of etcd, a watch from the compacted revision itself silently lacks its deletions.
       stream.write(watchFrom(Math.max(1, from - 1), this.showsFormerLeases));
-      while (!signal.aborted) {
-        const arrived = await answers.take();
-        if (arrived === undefined) return;
-        const changes = arrived
-          .flatMap(({ events }) => events.map(changeOf))
+      while (!signal.aborted && (await ahead.arrived())) {
+        const changes = ahead
+          .take()
+          .flatMap((events) => events.map(changeOf))
           .filter(({ revision }) => revision >= from);
         if (changes.length > 0) yield changes;
       }
     } finally {
-      signal.removeEventListener('abort', stop);
+      forget();
       stream.cancel();
+      void ahead.close();
     }
   }
 
@@ -153,51 +175,34 @@ function changeOf({ type, kv, prevKv }: Event): Change {
   };
 }
 
-/** The answers of a watch that were not taken yet. */
-class Answers {
-  readonly #stream: ClientDuplexStream<WatchRequest, WatchResponse>;
-  #waiting: WatchResponse[] = [];
-  #failure: KeychainError | undefined;
-  #isOver = false;
-  #arrived: () => void = () => undefined;
-
-  constructor(stream: ClientDuplexStream<WatchRequest, WatchResponse>, address: string) {
-    this.#stream = stream;
-    stream.on('data', (answer: WatchResponse) => {
-      this.#waiting.push(answer);
-      if (this.#waiting.length >= answersMax) stream.pause();
-      if (answer.canceled) this.#end(refusalOf(answer, address));
-      this.#arrived();
-    });
-    stream.on('error', (error: ServiceError) => {
-      this.#end(error.code === status.CANCELLED ? undefined : failureOf(error, address));
-    });
-    stream.on('end', () => {
-      this.#end(new KeychainError('NOT_SERVING', `etcd at ${address} has ended the watch`));
-    });
-  }
-
-  /** Undefined: the watch was cancelled here. Rejects if etcd has ended it. */
-  async take(): Promise<readonly WatchResponse[] | undefined> {
-    while (this.#waiting.length === 0 && !this.#isOver) {
-      await new Promise<void>((resolve) => {
-        this.#arrived = resolve;
-      });
+/** Ends if the watch was cancelled here. Throws if etcd has ended it. */
+async function* eventsIn(
+  stream: ClientDuplexStream<WatchRequest, WatchResponse>,
+  address: string,
+): AsyncIterable<readonly Event[]> {
+  let refusal = new KeychainError('NOT_SERVING', `etcd at ${address} has ended the watch`);
+  // The cancellation after the loop is an error of the stream, too.
+  stream.on('error', () => undefined);
+  try {
+    for await (const answer of stream as AsyncIterable<WatchResponse>) {
+      yield answer.events;
+      if (!answer.canceled) continue;
+      refusal = refusalOf(answer, address);
+      break;
     }
-    const taken = this.#waiting;
-    this.#waiting = [];
-    this.#stream.resume();
-    if (taken.length > 0) return taken;
-    if (this.#failure !== undefined) throw this.#failure;
-    return undefined;
+  } catch (thrown) {
+    if ((thrown as ServiceError).code === status.CANCELLED) return;
+    throw failureOf(thrown as ServiceError, address);
   }
+  throw refusal;
+}
 
-  #end(failure: KeychainError | undefined): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
-    this.#failure = failure;
-    this.#arrived();
-  }
+function bytesOfEvents(events: readonly Event[]): number {
+  const bytesOf = (kv?: KeyValue): number => (kv ? kv.key.length + kv.value.length : 0);
+  return events.reduce(
+    (sum, { kv, prevKv }) => sum + eventBytes + bytesOf(kv) + bytesOf(prevKv),
+    0,
+  );
 }
 
 function refusalOf({ compactRevision, cancelReason }: WatchResponse, address: string) {

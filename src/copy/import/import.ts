@@ -1,14 +1,16 @@
 import { toMapKey } from '../../base/bytes.js';
 import { type Clock, pause } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
+import { atOnce, repeat } from '../../base/sequences.js';
 import type { KeychainClient } from '../../client/keychain-client.js';
+import { writeGuarded } from '../write-guarded.js';
 import { type CopiedAccounts, copyAccounts } from './accounts.js';
-import { atOnce, pauseUnless } from './at-once.js';
 import { CopiedLeases } from './copied-leases.js';
 import type { Change, Source } from './source.js';
 import {
   type Copied,
   causeOfDifference,
+  isEqual,
   pairsOf,
   partsOf,
   type Step,
@@ -74,7 +76,7 @@ export interface ImportEnd extends Progress {
 /** So far may etcd's revision rise during an import. */
 const revisionsAhead = 2 ** 29;
 const writesAtOnce = 8;
-/** A long time: a write with an unknown outcome ends the import. */
+/** Outlasts a failover. */
 const writeMs = 60_000;
 const triesMax = 5;
 const lookMs = 1_000;
@@ -227,49 +229,65 @@ class Import {
 
   /** Returns the revision of etcd that KeychainDB has then; 0: the import was ended. */
   async #copy(): Promise<number> {
-    const { source, target, report, signal } = this.#options;
+    const { source, report, signal } = this.#options;
     const revision = await source.newestRevision();
     this.#newest = revision;
     this.#read = 0;
     report.copying(await source.keyCount(revision));
     await this.#leases.follow();
-    const steps: Step[] = [];
-    const flush = (): Promise<void> =>
-      atOnce(partsOf(steps.splice(0)), writesAtOnce, (part) => this.#write(part));
-    for await (const pair of pairsOf(source.entries(revision), target.entries())) {
-      this.#read += 1;
-      const step = stepFor(pair, this.#isFirst ? undefined : this.#copied);
-      if (step === 'kept') this.#keep(pair.key);
-      else if (step !== undefined) steps.push(step);
-      // An earlier import has written the key. Without this it would count as a client's.
-      else if (this.#isFirst && pair.ours) this.#copied.set(toMapKey(pair.key), pair.ours.revision);
-      if (steps.length < 1_024) continue;
-      await flush();
-      if (this.#isFirst && signal.aborted) return 0;
-    }
-    await flush();
+    await atOnce(partsOf(this.#stepsOfCopy(revision)), writesAtOnce, (part) => this.#write(part));
+    if (this.#isFirst && signal.aborted) return 0;
     this.#isFirst = false;
     return revision;
   }
 
-  /** Writes these steps in one transaction. */
+  async *#stepsOfCopy(revision: number): AsyncIterable<Step> {
+    const { source, target, signal } = this.#options;
+    for await (const pair of pairsOf(source.entries(revision), target.entries())) {
+      if (this.#isFirst && signal.aborted) return;
+      this.#read += 1;
+      const step = stepFor(pair, this.#isFirst ? undefined : this.#copied);
+      if (step === 'kept') this.#keep(pair.key);
+      else if (step !== undefined) yield step;
+      // An earlier import has written the key. Without this it would count as a client's.
+      else if (this.#isFirst && pair.ours) this.#copied.set(toMapKey(pair.key), pair.ours.revision);
+    }
+  }
+
   async #write(steps: readonly Step[]): Promise<void> {
+    for (const { step, revision } of await writeGuarded(steps, (part) => this.#transact(part))) {
+      const written = revision ?? (await this.#revisionOf(step));
+      if (written === undefined) this.#keep(step.key);
+      else this.#wrote(step, written);
+    }
+  }
+
+  /** Resolves with the revision that each step has got; undefined: its comparison has failed. */
+  async #transact(
+    steps: readonly Step[],
+  ): Promise<readonly { readonly step: Step; readonly revision: number | undefined }[]> {
     for (let tries = 1; ; tries += 1) {
       const leased = await Promise.all(steps.map((step) => this.#withLease(step)));
       const txn = transactionOf(leased);
       try {
         const { results, revision } = await this.#options.target.txn(txn, { timeoutMs: writeMs });
-        for (const [i, step] of leased.entries()) {
-          if (results[i]?.txn?.succeeded === true) this.#wrote(step, revision);
-          else this.#keep(step.key);
-        }
-        return;
+        return leased.map((step, at) => ({
+          step,
+          revision: results[at]?.txn?.succeeded === true ? revision : undefined,
+        }));
       } catch (thrown) {
         const isLease = KeychainError.from(thrown).reason === 'LEASE_NOT_FOUND';
         if (!isLease || tries === triesMax) throw thrown;
         this.#leases.forget(steps.flatMap(({ object }) => object?.lease ?? []));
       }
     }
+  }
+
+  /** The revision of the key, if it holds what the step puts: an attempt with an unknown outcome may have written it. */
+  async #revisionOf({ key, object }: Step): Promise<number | undefined> {
+    if (object === undefined) return undefined;
+    const ours = await this.#options.target.get(key, { timeoutMs: writeMs });
+    return ours !== undefined && isEqual(object, ours) ? ours.revision : undefined;
   }
 
   async #withLease(step: Step): Promise<Step> {
@@ -312,7 +330,7 @@ class Import {
       if (!isByLease) wanted.push(change);
     }
     const steps = stepsOf(wanted, this.#copied);
-    for (const part of partsOf(steps)) await this.#write(part);
+    for await (const part of partsOf(steps)) await this.#write(part);
     this.#lastWrite = wanted.at(-1)?.revision ?? this.#lastWrite;
     this.#revision = changes.at(-1)?.revision ?? this.#revision;
   }
@@ -331,14 +349,8 @@ class Import {
   /** Repeats this work until the import ends. */
   async #always(work: () => Promise<void>): Promise<void> {
     const { clock, report } = this.#options;
-    while (!this.#stop.signal.aborted) {
-      try {
-        await work();
-      } catch (thrown) {
-        report.waiting(KeychainError.from(thrown));
-      }
-      await pauseUnless(this.#stop.signal, clock, lookMs);
-    }
+    for await (const _ of repeat(clock, lookMs, this.#stop.signal))
+      await work().catch((thrown: unknown) => report.waiting(KeychainError.from(thrown)));
   }
 
   #progress(): Progress {

@@ -1,4 +1,5 @@
 import { equalBytes, toMapKey } from '../../base/bytes.js';
+import { batches, mergeByKey, type Sequence } from '../../base/sequences.js';
 import type { RangeEntry } from '../../gen/keychaindb/v1/kv.js';
 import type { KeyValue } from '../../gen/mvccpb/kv.js';
 import type { Transaction, TxnStep } from '../../model/operations/transaction.js';
@@ -16,10 +17,6 @@ export interface Step {
 /** Revisions of ours: the import's own newest write of each key. */
 export type Copied = Map<string, number>;
 
-/** Steps in a transaction. */
-const stepsMax = 128;
-const bytesMax = 1 << 20;
-
 /** The same key in both stores; one of them may lack it. */
 export interface Pair {
   readonly key: Uint8Array;
@@ -32,19 +29,8 @@ export async function* pairsOf(
   theirs: AsyncIterable<KeyValue>,
   ours: AsyncIterable<RangeEntry>,
 ): AsyncIterable<Pair> {
-  const own = ours[Symbol.asyncIterator]();
-  let our = await own.next();
-  for await (const their of theirs) {
-    for (; !our.done && Buffer.compare(our.value.key, their.key) < 0; our = await own.next()) {
-      yield { key: our.value.key, theirs: undefined, ours: our.value };
-    }
-    const same = !our.done && equalBytes(our.value.key, their.key) ? our.value : undefined;
-    yield { key: their.key, theirs: storedOf(their), ours: same };
-    if (same !== undefined) our = await own.next();
-  }
-  for (; !our.done; our = await own.next()) {
-    yield { key: our.value.key, theirs: undefined, ours: our.value };
-  }
+  for await (const { key, left, right } of mergeByKey(theirs, ours))
+    yield { key, theirs: left && storedOf(left), ours: right };
 }
 
 /**
@@ -71,7 +57,7 @@ export function causeOfDifference(
   return copied.get(toMapKey(key)) === ours?.revision ? 'import' : 'client';
 }
 
-function isEqual(theirs: Stored, ours: RangeEntry): boolean {
+export function isEqual(theirs: Stored, ours: Pick<RangeEntry, 'value' | 'lease'>): boolean {
   return theirs.lease === ours.lease && equalBytes(theirs.value, ours.value);
 }
 
@@ -84,19 +70,8 @@ export function stepsOf(changes: readonly Change[], copied: Copied): readonly St
 }
 
 /** Cuts steps into parts that fit into a transaction. */
-export function* partsOf(steps: Iterable<Step>): Iterable<readonly Step[]> {
-  let part: Step[] = [];
-  let bytes = 0;
-  for (const step of steps) {
-    const size = sizeOf(step);
-    if (part.length > 0 && (part.length === stepsMax || bytes + size > bytesMax)) {
-      yield part;
-      [part, bytes] = [[], 0];
-    }
-    part.push(step);
-    bytes += size;
-  }
-  if (part.length > 0) yield part;
+export function partsOf(steps: Sequence<Step>): AsyncIterable<readonly Step[]> {
+  return batches(steps, { bytesOf: sizeOf });
 }
 
 /** The key is in the comparison and in the write. */

@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import { equalBytes, toMapKey } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
+import { mergeByKey } from '../../base/sequences.js';
 import type { KeyValue } from '../../gen/mvccpb/kv.js';
 import { rootName } from '../../model/auth/users.js';
 import { permissionText } from '../import/accounts.js';
@@ -21,29 +22,32 @@ export async function compareKeys(
   most = Number.POSITIVE_INFINITY,
 ): Promise<number> {
   const total = Math.min(await ours.keyCount(revision), most);
-  const [own, theirs] = [ours, etcd].map((store) =>
-    store.entries(revision)[Symbol.asyncIterator](),
-  );
-  for (let count = 0; ; count += 1) {
+  let count = 0;
+  progress('keys compared', count, total);
+  for await (const { key, left, right } of mergeByKey(
+    ours.entries(revision),
+    etcd.entries(revision),
+  )) {
     signal.throwIfAborted();
-    progress('keys compared', count, total);
-    const [our, their] = await Promise.all([own?.next(), theirs?.next()]);
-    if (count === most || (our?.done && their?.done)) return count;
-    const difference = differenceOf(our?.value, their?.value);
+    if (count === most) break;
+    const difference = differenceOf(left, right);
     if (difference !== undefined)
-      throw new KeychainError('COPIES_DIFFER', `at revision ${revision}, ${difference}`);
+      throw new KeychainError(
+        'COPIES_DIFFER',
+        `at revision ${revision}, ${difference} ${quoted(key)}`,
+      );
+    count += 1;
+    progress('keys compared', count, total);
   }
+  return count;
 }
 
 function differenceOf(our: KeyValue | undefined, their: KeyValue | undefined): string | undefined {
-  if (our && (!their || Buffer.compare(our.key, their.key) < 0))
-    return `etcd lacks the key ${quoted(our.key)}`;
-  if (!our || !their || !equalBytes(our.key, their.key))
-    return their && `KeychainDB lacks the key ${quoted(their.key)}`;
+  if (!our || !their) return `${our ? 'etcd' : 'KeychainDB'} lacks the key`;
   const field = equalBytes(our.value, their.value)
     ? fields.find((name) => our[name] !== their[name])
     : 'value';
-  return field && `the stores differ in the ${field} of ${quoted(our.key)}`;
+  return field && `the stores differ in the ${field} of`;
 }
 
 export function quoted(key: Uint8Array): string {

@@ -1,17 +1,16 @@
 import { equalBytes } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
+import { batches, mergeByKey } from '../../base/sequences.js';
 import { StandbyMode } from '../../gen/keychaindb/v1/auth.js';
 import type { KeyValue } from '../../gen/mvccpb/kv.js';
 import { leap } from '../../model/operations/records.js';
+import { writeGuarded } from '../write-guarded.js';
 import { compareAccounts, quoted } from './compare.js';
-import { etcdOperationsMax } from './etcd-txn.js';
 import { copyLeases, EtcdKeepAlives } from './leases.js';
 import type { MoveOptions } from './stores.js';
 import { handOver, type Switched } from './switch.js';
 
 /* The way back without an exact copy: keys get new revisions, and nobody writes meanwhile (M4). */
-
-const partBytesMax = 1 << 20;
 
 export async function copyToEtcd(options: MoveOptions): Promise<Switched> {
   const { ours, etcd, progress } = options;
@@ -23,10 +22,13 @@ export async function copyToEtcd(options: MoveOptions): Promise<Switched> {
     );
   await checkRevision(options, found.revision);
   await compareAccounts(options);
+  // A foreign key is found before the writes stop.
   if (found.mode === StandbyMode.ACTIVE && (await etcd.keyCount(0)) > 0)
+    for await (const _ of lacking(options, found.revision));
+  if (await etcd.refusesWrites())
     throw new KeychainError(
       'CONDITION_FAILED',
-      'etcd has keys: --copy needs an empty etcd; nothing was changed',
+      'etcd is fenced: stop every `move follow`, which guards the fence, and run `etcdctl alarm disarm`; nothing was changed',
     );
   const keepAlives = new EtcdKeepAlives(options);
   return handOver(options, found, ({ term, revision }) =>
@@ -35,9 +37,9 @@ export async function copyToEtcd(options: MoveOptions): Promise<Switched> {
       await copyLeases({ source: ours, copy: etcd }, term, options);
       const total = await ours.keyCount(revision);
       let count = 0;
-      for await (const part of partsOf(lacking(options, revision))) {
-        await etcd.putAll(part);
-        count += part.length;
+      for await (const part of batches(lacking(options, revision), { bytesOf })) {
+        count += (await writeGuarded(part, (entries) => etcd.create(entries).then(() => entries)))
+          .length;
         progress('keys copied', count, total);
       }
       for await (const { key } of lacking(options, revision))
@@ -63,40 +65,19 @@ async function* lacking(
   { ours, etcd, signal }: MoveOptions,
   revision: number,
 ): AsyncIterable<KeyValue> {
-  const theirs = etcd.entries(await etcd.newestRevision())[Symbol.asyncIterator]();
-  let their = await theirs.next();
-  for await (const our of ours.entries(revision)) {
+  const theirs = etcd.entries(await etcd.newestRevision());
+  for await (const { key, left: our, right: their } of mergeByKey(ours.entries(revision), theirs)) {
     signal.throwIfAborted();
-    if (their.done || Buffer.compare(our.key, their.value.key) < 0) yield our;
-    else if (isCopyOf(their.value, our)) their = await theirs.next();
-    else break;
+    if (our && !their) yield our;
+    else if (!our || !their || !equalBytes(their.value, our.value) || their.lease !== our.lease)
+      throw new KeychainError(
+        'CONDITION_FAILED',
+        `KeychainDB does not have the key ${quoted(key)} as etcd has it: --copy needs an empty etcd. If an interrupted copy has left the key, delete all keys of etcd, and run this command again`,
+      );
   }
-  if (!their.done)
-    throw new KeychainError(
-      'COPIES_DIFFER',
-      `the key ${quoted(their.value.key)} in etcd is not from KeychainDB: --copy needs an empty etcd`,
-    );
 }
 
-function isCopyOf(their: KeyValue, our: KeyValue): boolean {
-  return (
-    equalBytes(their.key, our.key) &&
-    equalBytes(their.value, our.value) &&
-    their.lease === our.lease
-  );
-}
-
-async function* partsOf(entries: AsyncIterable<KeyValue>): AsyncIterable<readonly KeyValue[]> {
-  let part: KeyValue[] = [];
-  let bytes = 0;
-  for await (const entry of entries) {
-    const size = entry.key.length + entry.value.length;
-    if (part.length === etcdOperationsMax || (part.length > 0 && bytes + size > partBytesMax)) {
-      yield part;
-      [part, bytes] = [[], 0];
-    }
-    part.push(entry);
-    bytes += size;
-  }
-  if (part.length > 0) yield part;
+/** The key is in the comparison and in the write. */
+function bytesOf({ key, value }: KeyValue): number {
+  return 2 * key.length + value.length;
 }

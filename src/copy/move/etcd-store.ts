@@ -15,14 +15,23 @@ import type { Keys } from '../../gen/keychaindb/v1/kv.js';
 import type { KeyValue } from '../../gen/mvccpb/kv.js';
 import { type EtcdAddress, failureOf } from '../import/etcd-connection.js';
 import { EtcdSource } from '../import/etcd-source.js';
-import { appliedBy, etcdOperationsMax, putOf, seriesOf, transactionOf } from './etcd-txn.js';
-import { type EtcdStore, ignoring, type Replay } from './stores.js';
+import {
+  appliedBy,
+  creationOf,
+  etcdOperationsMax,
+  idleWrite,
+  seriesOf,
+  transactionOf,
+} from './etcd-txn.js';
+import { type EtcdStore, ignoring, isFenceRefusal, type Replay } from './stores.js';
 
 /** The process that has granted this lease may replay. A lock with a key would make a revision. */
 const lockLease = String(0x4b43_4442_4c4f_434bn);
 const lockSeconds = 5;
 /** etcd does not answer the keepalive of a lease that has run out behind a fence. */
 const keepAliveMs = 2_000;
+/** A member that takes longer for a write is left out of the proof of the fence. */
+const fenceProbeMs = 2_000;
 
 /** etcd's side of a move. */
 export class RemoteEtcd extends EtcdSource implements EtcdStore {
@@ -38,7 +47,7 @@ export class RemoteEtcd extends EtcdSource implements EtcdStore {
   }
 
   keysIn({ from, to }: Keys, revision: number): AsyncIterable<KeyValue> {
-    return this.entries(revision, { key: from, rangeEnd: to, keysOnly: true });
+    return this.entries(revision, { from, to }, true);
   }
 
   override async leases(): Promise<ReadonlySet<string>> {
@@ -93,12 +102,23 @@ export class RemoteEtcd extends EtcdSource implements EtcdStore {
       : undefined;
   }
 
-  async putAll(entries: readonly KeyValue[]): Promise<void> {
-    await this.connection.callOnce(KVService.txn, {
-      compare: [],
-      success: entries.map(putOf),
-      failure: [],
-    });
+  async create(entries: readonly KeyValue[]): Promise<void> {
+    await this.connection.call(KVService.txn, creationOf(entries));
+  }
+
+  async refusesWrites(): Promise<boolean> {
+    const refuses = await this.connection.call(KVService.txn, idleWrite).then(
+      () => false,
+      (error: KeychainError) => isFenceRefusal(error) || Promise.reject(error),
+    );
+    if (!refuses) return false;
+    // In etcd 3.4 and 3.5, a member that has restarted obeys an alarm that the others have forgotten.
+    const answers = await this.connection.callEach(KVService.txn, idleWrite, fenceProbeMs);
+    return answers.every((answer) => answer instanceof KeychainError);
+  }
+
+  async isLocked(): Promise<boolean> {
+    return (await this.lease(lockLease)) !== undefined;
   }
 
   async grant(id: string, TTL: number): Promise<void> {

@@ -115,7 +115,25 @@ function comparisonsOf(replay: Replay): readonly Compare[] {
   return deletes ? [isOlder, modified(Result.GREATER, 0)] : [isOlder];
 }
 
-export function putOf({ key, value, lease }: Pick<KeyValue, 'key' | 'value' | 'lease'>): RequestOp {
+/** Puts all keys if none of them exists. So a request that is repeated, or comes late, changes nothing. */
+export function creationOf(entries: readonly KeyValue[]): TxnRequest {
+  const compare = entries.map(({ key }) => versionIs(key, 0));
+  return { compare, success: entries.map(putOf), failure: [] };
+}
+
+/** etcd takes this for a write, but its comparison never holds. */
+export const idleWrite: TxnRequest = {
+  compare: [versionIs(Uint8Array.of(0), -1)],
+  success: [deletionOf(Uint8Array.of(0), noBytes)],
+  failure: [],
+};
+
+function versionIs(key: Uint8Array, value: number): Compare {
+  const targetUnion = { $case: 'version', value } as const;
+  return { key, rangeEnd: noBytes, result: Result.EQUAL, target: Target.VERSION, targetUnion };
+}
+
+function putOf({ key, value, lease }: Pick<KeyValue, 'key' | 'value' | 'lease'>): RequestOp {
   return {
     request: { $case: 'requestPut', value: { ...PutRequest.decode(noBytes), key, value, lease } },
   };

@@ -8,6 +8,9 @@ import type { EtcdStore, MoveOptions } from './stores.js';
  *
  * A run first raises the term, and opens the standby only in that term. So a fence of an earlier term protects no opening that can
  * still succeed, and whoever has raised the term of a standby may lift it (M3).
+ *
+ * A listed alarm is no proof. etcd 3.4 and 3.5 forget its effect whenever the alarm NOSPACE is raised or disarmed, and give effect only
+ * to the first alarm of a kind. So only a refused write proves the fence, and a fence that has fallen is cleared before it is raised.
  */
 
 /** An id has 16 bits of this mark, 24 of the cluster's id, and 24 of the term. */
@@ -39,8 +42,19 @@ export class Fences {
     throw new KeychainError('BAD_REQUEST', message);
   }
 
-  raise(term: number): Promise<void> {
-    return this.#etcd.setAlarm(String(this.#idOf(term)), true);
+  /** Rejects with CONDITION_FAILED if etcd still takes writes. */
+  async raise(term: number): Promise<void> {
+    const isProven = async (): Promise<boolean> => {
+      await this.#etcd.setAlarm(String(this.#idOf(term)), true);
+      return this.#etcd.refusesWrites();
+    };
+    if (await isProven()) return;
+    await this.liftThrough(term);
+    if (await isProven()) return;
+    throw new KeychainError(
+      'CONDITION_FAILED',
+      'etcd takes writes in spite of its fence: see whether another `move` command runs, or a tool disarms the alarms of etcd',
+    );
   }
 
   async liftThrough(term: number): Promise<void> {

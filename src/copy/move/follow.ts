@@ -1,7 +1,9 @@
 import { isUnanswered, KeychainError, type Reason } from '../../base/errors.js';
+import { leaseKeyBytesMax } from '../../base/limits.js';
+import { repeat } from '../../base/sequences.js';
 import { StandbyMode } from '../../gen/keychaindb/v1/auth.js';
-import { pauseUnless } from '../import/at-once.js';
 import { compareChanges, compareKeys, quoted, revisionsIn, withRemedy } from './compare.js';
+import { FenceGuard } from './fence-guard.js';
 import { Fences } from './fences.js';
 import { copyLeases, EtcdKeepAlives, grantAll } from './leases.js';
 import { Backlog, isLarge, withRanges } from './revisions.js';
@@ -9,6 +11,7 @@ import {
   type Direction,
   directionIn,
   ignoring,
+  isFenceRefusal,
   type MoveOptions,
   type OwnState,
   type Replay,
@@ -25,6 +28,8 @@ const usualLagRevisions = 200;
 const batchRevisionsMax = 512;
 const transient: readonly Reason[] = [
   'CONDITION_FAILED',
+  // The next compaction of the source may make room.
+  'DISK_FULL',
   'LEASE_NOT_FOUND',
   'OVERLOADED',
   'SESSION_EXPIRED',
@@ -44,6 +49,7 @@ export async function follow(options: MoveOptions, isEtcdClosed: boolean): Promi
 class Follower {
   readonly #options: MoveOptions;
   readonly #fences: Fences;
+  readonly #guard: FenceGuard;
   readonly #keepAlives: EtcdKeepAlives;
   #state: OwnState;
   /** The term in which the operator has said that etcd is closed. */
@@ -52,7 +58,7 @@ class Follower {
   #copied: number | undefined;
   /** Leases that the copy has. */
   #leases = new Set<string>();
-  #compacted = 0;
+  #compacted = 1;
   #wasBehind = false;
   #said = '';
 
@@ -60,6 +66,7 @@ class Follower {
     this.#options = options;
     this.#state = state;
     this.#fences = fences;
+    this.#guard = new FenceGuard(options, fences);
     this.#keepAlives = new EtcdKeepAlives(options);
     this.#closedIn = isEtcdClosed ? state.term : undefined;
   }
@@ -71,10 +78,8 @@ class Follower {
   run(): Promise<void> {
     const { signal, clock } = this.#options;
     const rounds = async (): Promise<void> => {
-      while (!signal.aborted) {
+      for await (const _ of repeat(clock, pollMs, signal))
         await this.#round().catch((thrown: unknown) => this.#failed(thrown));
-        await pauseUnless(signal, clock, pollMs);
-      }
     };
     return this.#keepAlives.during(rounds, () => this.#isToEtcd);
   }
@@ -82,7 +87,7 @@ class Follower {
   async #failed(thrown: unknown): Promise<void> {
     if (this.#options.signal.aborted) return;
     const error = KeychainError.from(thrown);
-    if (isUnanswered(error) || transient.includes(error.reason))
+    if (isUnanswered(error) || transient.includes(error.reason) || isFenceRefusal(error))
       this.#say(`${error.message}: trying again`);
     // After a switch the former copy is rightly ahead.
     else if (!(await this.#hasSwitched()))
@@ -114,6 +119,7 @@ class Follower {
       this.#say(
         'KeychainDB takes the writes, and nothing is copied; the leases of etcd are kept alive. For a way back, close etcd to its clients, and start this command again with --etcd-is-closed',
       );
+      await this.#guard.check(this.#state);
       return false;
     }
     if (fences.length === 0) return true;
@@ -187,18 +193,19 @@ class Follower {
   }
 
   async #keepHouse(direction: Direction, from: number): Promise<void> {
-    const { ours, etcd, clock, progress } = this.#options;
+    const { ours, clock, progress } = this.#options;
     const { copied, newest } = await revisionsIn(direction);
+    // First, because a full copy takes no leases.
+    const historyFrom = Math.min(await direction.source.compactedRevision(), copied);
+    if (historyFrom > this.#compacted) await direction.copy.compact(historyFrom);
+    this.#compacted = Math.max(this.#compacted, historyFrom);
     this.#leases = await copyLeases(direction, this.#state.term, this.#options);
     const isBehind = newest - copied > usualLagRevisions;
     if (isBehind) progress('revisions copied', copied - from + 1, newest - from + 1);
     else if (this.#wasBehind)
       this.#say(`${direction.copy.name} has caught up at revision ${copied}`);
     this.#wasBehind = isBehind;
-    if (!this.#isToEtcd) return ours.reportLag({ revisions: newest - copied, at: clock.wall() });
-    const historyFrom = Math.min(await ours.compactedRevision(), copied);
-    if (historyFrom > this.#compacted) await etcd.compact(historyFrom);
-    this.#compacted = historyFrom;
+    if (!this.#isToEtcd) await ours.reportLag({ revisions: newest - copied, at: clock.wall() });
   }
 
   #say(text: string): void {
@@ -211,6 +218,12 @@ class Follower {
 function withLargestKey(thrown: unknown, batch: readonly Replay[]): KeychainError {
   const error = KeychainError.from(thrown);
   if (!error.reason.endsWith('_TOO_LARGE')) return error;
+  const lease = /the keys of lease (\d+)/.exec(error.message)?.[1];
+  if (lease !== undefined)
+    return new KeychainError(
+      error.reason,
+      `a put cannot be copied, because the names of the keys of the lease ${lease} exceed ${leaseKeyBytesMax} bytes, and no flag raises this limit. Spread these keys over several leases in etcd, and restore a new snapshot`,
+    );
   const part = error.reason === 'KEY_TOO_LARGE' ? 'key' : 'value';
   const [largest] = batch
     .flatMap(({ puts }) => puts)

@@ -1,4 +1,4 @@
-import { atOnce, pauseUnless } from '../import/at-once.js';
+import { atOnce, repeat } from '../../base/sequences.js';
 import type { Direction, MoveOptions, Store } from './stores.js';
 
 /* Only the active store ends leases (M2). The copy gets their deletions as revisions, like all others. */
@@ -85,10 +85,9 @@ export class EtcdKeepAlives {
   ): Promise<Result> {
     const over = new AbortController();
     const renewing = async (): Promise<void> => {
-      while (!over.signal.aborted) {
+      for await (const _ of repeat(this.#options.clock, renewMs, over.signal)) {
         if (isNeeded()) await this.renew().catch(() => undefined);
         else this.#times.clear();
-        await pauseUnless(over.signal, this.#options.clock, renewMs);
       }
     };
     void renewing();

@@ -35,6 +35,7 @@ export function ownStoreOf(client: KeychainClient): OwnStore {
     grant: (id, ttlSeconds) =>
       attempt({ $case: 'grant', value: { id, ttlSeconds, request: undefined } }),
     revokeIfEmpty: (id) => attempt({ $case: 'revoke', value: { id, request: undefined } }),
+    compact: async (revision) => void (await client.compact(revision, slow)),
     reportLag: (value) => attempt({ $case: 'lag', value }),
     async setMode(mode, { term, revision: expectedRevision }) {
       const value = { mode, expectedTerm: term, expectedRevision };

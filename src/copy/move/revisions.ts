@@ -2,6 +2,7 @@ import { noBytes, toMapKey } from '../../base/bytes.js';
 import { type Clock, waitAtMost } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
 import { keyAfter } from '../../base/key-order.js';
+import { type ReadAhead, readAhead } from '../../base/sequences.js';
 import type { Keys, TxnDelete, TxnPut } from '../../gen/keychaindb/v1/kv.js';
 import type { Named } from '../../model/operations/key-value.js';
 import type { Change } from '../import/source.js';
@@ -92,67 +93,52 @@ export function bytesOf({ puts, deletions }: Replay): number {
 /** Reads revisions ahead while the last ones are written, so that a batch grows with the load. */
 export class Backlog {
   readonly #stop = new AbortController();
-  readonly #waiting: Replay[] = [];
-  #bytes = 0;
-  #failure: KeychainError | undefined;
-  /** Wakes the reader of a full backlog, or the taker of an empty one. */
-  #wake: () => void = () => undefined;
+  readonly #ahead: ReadAhead<Replay>;
 
   constructor(source: Store, from: number) {
-    this.#read(source, from).catch((thrown: unknown) => {
-      this.#failure = KeychainError.from(thrown);
-      this.#wake();
-    });
-  }
-
-  async #read(source: Store, from: number): Promise<void> {
-    const { signal } = this.#stop;
-    let next = from;
-    for await (const replay of revisionsOf(source, from, signal)) {
-      if (replay.revision !== next)
-        throw new KeychainError(
-          'COPIES_DIFFER',
-          `the revision of ${source.name} went from ${next - 1} to ${replay.revision}`,
-        );
-      next += 1;
-      this.#waiting.push(replay);
-      this.#bytes += bytesOf(replay);
-      this.#wake();
-      while (this.#bytes > backlogBytesMax && !signal.aborted) await this.#changed();
-    }
-    throw new KeychainError('NOT_SERVING', `${source.name} has cancelled the watch`);
-  }
-
-  #changed(): Promise<void> {
-    return new Promise((resolve) => {
-      this.#wake = resolve;
-    });
+    const revisions = consecutive(source, from, this.#stop.signal);
+    this.#ahead = readAhead(revisions, { bytesMax: backlogBytesMax, bytesOf });
   }
 
   /** Resolves with the number of revisions that wait, when there is one or the time is over. Rejects if the watch has failed. */
   async arrived(clock: Clock, withinMs: number): Promise<number> {
-    if (this.#waiting.length > 0) return this.#waiting.length;
-    if (this.#failure !== undefined) throw this.#failure;
-    await waitAtMost(clock, withinMs, this.#changed());
-    return this.#waiting.length;
+    await waitAtMost(clock, withinMs, this.#ahead.arrived());
+    return this.#ahead.waiting.length;
   }
 
   /** A large revision comes alone. */
   take(most: number): readonly Replay[] {
     let [count, bytes] = [0, 0];
-    for (const replay of this.#waiting) {
+    for (const replay of this.#ahead.waiting) {
       if (count === most || bytes > batchBytesMax || (count > 0 && isLarge(replay))) break;
       count += 1;
       bytes += bytesOf(replay);
       if (isLarge(replay)) break;
     }
-    this.#bytes -= bytes;
-    this.#wake();
-    return this.#waiting.splice(0, count);
+    return this.#ahead.take(count);
   }
 
   close(): void {
     this.#stop.abort();
-    this.#wake();
+    void this.#ahead.close();
   }
+}
+
+/** Ends only with an error. */
+async function* consecutive(
+  source: Store,
+  from: number,
+  signal: AbortSignal,
+): AsyncIterable<Replay> {
+  let next = from;
+  for await (const replay of revisionsOf(source, from, signal)) {
+    if (replay.revision !== next)
+      throw new KeychainError(
+        'COPIES_DIFFER',
+        `the revision of ${source.name} went from ${next - 1} to ${replay.revision}`,
+      );
+    next += 1;
+    yield replay;
+  }
+  throw new KeychainError('NOT_SERVING', `${source.name} has cancelled the watch`);
 }

@@ -9,6 +9,7 @@ import { reaches } from './switch.js';
 export interface MoveStatus {
   /** The store that takes writes. `neither`: a switch runs, or was interrupted. */
   readonly active: 'etcd' | 'keychaindb' | 'neither';
+  /** etcd has refused a write. */
   readonly etcdFenced: boolean;
   readonly etcdRevision: string;
   readonly keychaindbRevision: string;
@@ -26,11 +27,16 @@ export async function moveStatus(options: MoveOptions): Promise<MoveStatus> {
   const { ours, etcd, clock } = options;
   const { mode, revision } = await stateOfMove(options);
   const etcdRevision = await etcd.newestRevision();
-  const etcdFenced = (await (await Fences.of(options)).terms()).length > 0;
+  const isListed = (await (await Fences.of(options)).terms()).length > 0;
+  const etcdFenced = await etcd.refusesWrites();
   const isEtcdActive = mode === StandbyMode.FOLLOWING && !etcdFenced;
   const active = mode === StandbyMode.ACTIVE ? 'keychaindb' : isEtcdActive ? 'etcd' : 'neither';
   const problems =
     active === 'neither' ? ['a switch has not finished: run `move switch` again'] : [];
+  if (active === 'keychaindb' && !etcdFenced && (isListed || !(await etcd.isLocked())))
+    problems.push(
+      `both stores take writes${isListed ? ': etcd lists its fence, but no longer obeys it' : ', and nothing is copied to etcd'}. \`move follow\` raises the fence again; with --etcd-is-closed it copies to etcd`,
+    );
   const note = (thrown: unknown): null => {
     const { reason, message } = KeychainError.from(thrown);
     if (!['COPIES_DIFFER', 'COMPACTED', 'CONDITION_FAILED'].includes(reason)) throw thrown;

@@ -21,6 +21,10 @@ export interface Store extends Source {
   grant(id: string, ttlSeconds: number): Promise<void>;
   /** Does nothing if the lease has keys, so it makes no revision. */
   revokeIfEmpty(id: string): Promise<void>;
+  /** The revision to which the store was compacted; at most 1 if there was no compaction since the snapshot. */
+  compactedRevision(): Promise<number>;
+  /** Does nothing if history begins there already, or later. */
+  compact(revision: number): Promise<void>;
 }
 
 export interface OwnState extends Pick<Standby, 'mode' | 'term'> {
@@ -37,8 +41,6 @@ export interface OwnStore extends Store {
     expected: { readonly term: number; readonly revision?: number },
   ): Promise<OwnState>;
   reportLag(lag: StandbyLag): Promise<void>;
-  /** Where history begins; 0 if nothing was compacted since the snapshot of etcd. */
-  compactedRevision(): Promise<number>;
   /** R27. Resolves with the new revision. */
   bump(): Promise<number>;
 }
@@ -49,9 +51,12 @@ export interface EtcdStore extends Store {
   setAlarm(memberId: string, isRaised: boolean): Promise<void>;
   /** Resolves with the TTL of each lease that etcd has renewed. */
   keepAlive(ids: readonly string[]): Promise<ReadonlyMap<string, number>>;
-  compact(revision: number): Promise<void>;
-  /** Writes keys in one transaction, with new revisions. */
-  putAll(entries: readonly KeyValue[]): Promise<void>;
+  /** Writes keys in one transaction, with new revisions, unless one of them exists. */
+  create(entries: readonly KeyValue[]): Promise<void>;
+  /** Does an alarm CORRUPT have its effect? A write that would change nothing finds out. */
+  refusesWrites(): Promise<boolean>;
+  /** Does a follower hold the `lock`? */
+  isLocked(): Promise<boolean>;
   /** Lets this process replay. Rejects with NOT_SERVING while another one does. Resolves with the function that unlocks. */
   lock(): Promise<() => Promise<void>>;
 }
@@ -91,4 +96,9 @@ export function ignoring(...reasons: readonly Reason[]): (thrown: unknown) => un
   return (thrown) => {
     if (!reasons.includes(KeychainError.from(thrown).reason)) throw thrown;
   };
+}
+
+/** Has etcd refused a write because of the alarm CORRUPT? */
+export function isFenceRefusal({ message }: KeychainError): boolean {
+  return message.includes('etcdserver: corrupt cluster');
 }

@@ -48,7 +48,7 @@ export async function switchToKeychainDB(options: MoveOptions): Promise<Switched
   const fenceAndDrain = async (): Promise<number> => {
     await fences.raise(term);
     const last = await drain(options, direction, { compared, term });
-    if (!(await fences.terms()).includes(term))
+    if (!(await fences.terms()).includes(term) || !(await etcd.refusesWrites()))
       throw new KeychainError('CONDITION_FAILED', 'somebody has lifted the fence of etcd');
     return last;
   };
@@ -78,11 +78,14 @@ export async function switchToEtcd(options: MoveOptions): Promise<Switched> {
   const direction = { source: ours, copy: etcd };
   const keepAlives = new EtcdKeepAlives(options);
   const compared = await prepare(options, direction, keepAlives);
-  return handOver(options, found, async ({ term }) => {
+  const switched = await handOver(options, found, async ({ term }) => {
     await drain(options, direction, { compared, term });
     // A client counts its TTL from its last keepalive at KeychainDB.
     await keepAlives.renew(true);
   });
+  // A follower that guards the fence may have raised it meanwhile.
+  await fences.liftThrough(found.term).catch(withUnknownOutcome);
+  return switched;
 }
 
 /** Fences KeychainDB, lets `complete` make etcd equal, and leaves KeychainDB as a standby. */

@@ -1,9 +1,9 @@
-import { type FileHandle, mkdtemp, open, rm } from 'node:fs/promises';
+import type { FileHandle } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { deserialize, serialize } from 'node:v8';
 import { assert } from '../../base/assert.js';
 import { KeychainError } from '../../base/errors.js';
+import { namelessFile } from '../../base/nameless-file.js';
 import type { Batch } from './undo.js';
 
 /** Keeps batches in memory, and those beyond a bound in a file. The file has no name, so no value outlives the process. */
@@ -45,9 +45,4 @@ export class StoredBatches implements AsyncIterable<Batch> {
   async close(): Promise<void> {
     await this.#file?.close();
   }
-}
-
-async function namelessFile(): Promise<FileHandle> {
-  const folder = await mkdtemp(join(tmpdir(), 'keychaindb-undo-'));
-  return open(join(folder, 'plan'), 'a+', 0o600).finally(() => rm(folder, { recursive: true }));
 }

@@ -1,5 +1,7 @@
 import { KeychainError } from '../../base/errors.js';
 import { compareKeys } from '../../base/key-order.js';
+import { batches, mergeByKey, type Sequence } from '../../base/sequences.js';
+import { writeGuarded } from '../write-guarded.js';
 
 export interface KeyEntry {
   readonly key: Uint8Array;
@@ -10,7 +12,7 @@ export interface KeyEntry {
 }
 
 /** The keys of one state, in ascending order. */
-export type State = AsyncIterable<KeyEntry> | Iterable<KeyEntry>;
+export type State = Sequence<KeyEntry>;
 
 /** `skip`: the key differs, but has or had a lease. A restored lock or session would have no owner. */
 export type Action = 'create' | 'change' | 'delete' | 'skip';
@@ -36,19 +38,10 @@ export interface Comparison {
 
 /** The steps that lead from the present state to the past one, in the order of their keys. */
 export async function* stepsOf({ past, present, onlyMissing }: Comparison): AsyncIterable<Step> {
-  const [older, newer] = [cursorOf(past), cursorOf(present)];
-  let [{ value: was }, { value: is }] = await Promise.all([older.next(), newer.next()]);
-  while (was !== undefined || is !== undefined) {
-    const order = compareKeys(was?.key, is?.key);
-    const step = stepBetween(order <= 0 ? was : undefined, order >= 0 ? is : undefined);
+  for await (const { left, right } of mergeByKey(past, present)) {
+    const step = stepBetween(left, right);
     if (step !== undefined && (!onlyMissing || step.expected === 0)) yield step;
-    if (order <= 0) was = (await older.next()).value;
-    if (order >= 0) is = (await newer.next()).value;
   }
-}
-
-async function* cursorOf(state: State): AsyncGenerator<KeyEntry, undefined> {
-  yield* state;
 }
 
 function stepBetween(was: KeyEntry | undefined, is: KeyEntry | undefined): Step | undefined {
@@ -63,10 +56,6 @@ function stepBetween(was: KeyEntry | undefined, is: KeyEntry | undefined): Step 
 function isSameValue(a: Uint8Array | undefined, b: Uint8Array | undefined): boolean {
   return a?.length === b?.length && compareKeys(a, b) === 0;
 }
-
-/** Steps in one transaction, and their bytes. A larger value gets a transaction of its own. */
-const batchStepsMax = 128;
-const batchBytesMax = 1 << 20;
 
 export type Batch = readonly Step[];
 
@@ -91,9 +80,11 @@ export class Plan {
   }
 
   /** @param show is called with each step, and awaited */
-  async *batches(comparison: Comparison, show: (step: Step) => unknown): AsyncIterable<Batch> {
-    let batch: Step[] = [];
-    let bytes = 0;
+  batches(comparison: Comparison, show: (step: Step) => unknown): AsyncIterable<Batch> {
+    return batches(this.#writes(comparison, show), { bytesOf: bytesOfStep });
+  }
+
+  async *#writes(comparison: Comparison, show: (step: Step) => unknown): AsyncIterable<Step> {
     for await (const step of stepsOf(comparison)) {
       this.counts[step.action] += 1;
       await show(step);
@@ -102,15 +93,8 @@ export class Plan {
         step.key.subarray(0, kubernetesPrefix.length),
         kubernetesPrefix,
       );
-      const isFull = batch.length === batchStepsMax || bytes + bytesOfStep(step) > batchBytesMax;
-      if (isFull && batch.length > 0) {
-        yield batch;
-        [batch, bytes] = [[], 0];
-      }
-      batch.push({ ...step, present: undefined });
-      bytes += bytesOfStep(step);
+      yield { ...step, present: undefined };
     }
-    if (batch.length > 0) yield batch;
   }
 }
 
@@ -155,39 +139,13 @@ export interface Target {
   read(key: Uint8Array): Promise<Uint8Array | undefined>;
 }
 
-/** A server with a lower --max-txn-ops or --value-bytes-max refuses a batch with these, and applies nothing. */
-const tooLarge = ['BAD_REQUEST', 'REQUEST_TOO_LARGE', 'VALUE_TOO_LARGE'];
-
 /** Writes a batch. Resolves with the conflicts: the steps whose keys were changed since the preview, and stay as they are. */
 export async function applyBatch(target: Target, batch: Batch): Promise<readonly Step[]> {
-  let written: readonly boolean[];
-  try {
-    written = await writeSurely(target, batch);
-  } catch (error) {
-    if (batch.length === 1 || !tooLarge.includes(Object(error).reason)) throw error;
-    const half = batch.length >> 1;
-    const first = await applyBatch(target, batch.slice(0, half));
-    return [...first, ...(await applyBatch(target, batch.slice(half)))];
-  }
+  const written = await writeGuarded(batch, (steps) => target.write(steps));
   const conflicts: Step[] = [];
   for (const step of batch.filter((_, at) => written[at] !== true)) {
     // An earlier attempt, or an interrupted run of the same undo, may have written the key.
     if (!isSameValue(await target.read(step.key), step.value)) conflicts.push(step);
   }
   return conflicts;
-}
-
-/** COMPACTED: the transaction has run before a failover, and the new head can't rebuild its results. */
-const resultLost = ['OUTCOME_UNKNOWN', 'COMPACTED'];
-const attemptsMax = 3;
-
-/** The comparisons make a repetition harmless. Giving up is worse: history may have lost the past values by the next run. */
-async function writeSurely(target: Target, batch: Batch): Promise<readonly boolean[]> {
-  for (let attempt = 1; ; attempt += 1) {
-    try {
-      return await target.write(batch);
-    } catch (error) {
-      if (attempt === attemptsMax || !resultLost.includes(Object(error).reason)) throw error;
-    }
-  }
 }

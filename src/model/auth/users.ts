@@ -2,6 +2,7 @@ import { noBytes } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import {
   type AuthState,
+  type EarlierChanges,
   type Role,
   type Standby,
   StandbyMode,
@@ -23,6 +24,7 @@ export interface Users {
   readonly roles: ReadonlyMap<string, Role>;
   /** Absent: the cluster has never been a standby. */
   readonly standby?: Standby;
+  readonly earlierChanges?: EarlierChanges;
 }
 
 export function modeOf({ standby }: Pick<AuthState, 'standby'>): StandbyMode {
@@ -56,11 +58,19 @@ export function afterChange(before: Users, change: AuthChanged): Users {
     users.set(user.name, { ...user, roles: user.roles.filter((role) => !isGone(role)) });
   }
   const { enabled, tokenKey, revision, standby = before.standby } = change;
-  return { revision, enabled, tokenKey, users, roles, ...(standby && { standby }) };
+  return { ...before, revision, enabled, tokenKey, users, roles, ...(standby && { standby }) };
 }
 
 /** As they stand in a store: equal users have equal records. */
-export function toState({ revision, enabled, tokenKey, users, roles, standby }: Users): AuthState {
+export function toState({
+  revision,
+  enabled,
+  tokenKey,
+  users,
+  roles,
+  standby,
+  earlierChanges,
+}: Users): AuthState {
   return {
     revision,
     enabled,
@@ -68,6 +78,7 @@ export function toState({ revision, enabled, tokenKey, users, roles, standby }: 
     users: sorted(users),
     roles: sorted(roles),
     ...(standby && { standby }),
+    ...(earlierChanges && { earlierChanges }),
   };
 }
 
@@ -78,6 +89,7 @@ export function fromState({
   users,
   roles,
   standby,
+  earlierChanges,
 }: AuthState): Users {
   return {
     revision,
@@ -86,6 +98,7 @@ export function fromState({
     users: byName(users),
     roles: byName(roles),
     ...(standby && { standby }),
+    ...(earlierChanges && { earlierChanges }),
   };
 }
 

@@ -1,4 +1,4 @@
-import { noBytes, toMapKey } from '../../base/bytes.js';
+import { fromMapKey, noBytes, toMapKey } from '../../base/bytes.js';
 import type { Keys } from '../../gen/keychaindb/v1/kv.js';
 import { mixedRangeFault } from './limits.js';
 
@@ -43,6 +43,11 @@ export function namesOf({ from, to = noBytes }: KeyRange): NameRange {
 
 export function rangeOfName(name: string): NameRange {
   return { from: name, to: `${name}\0` };
+}
+
+export function rangeOfPrefix(prefix: string): NameRange {
+  const from = fromMapKey(prefix);
+  return namesOf({ from, to: endOf(from) });
 }
 
 export function isIn({ from, to }: NameRange, name: string): boolean {

@@ -1,12 +1,17 @@
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { gunzipSync } from 'node:zlib';
+import { fileURLToPath } from 'node:url';
+import { gunzipSync, gzipSync } from 'node:zlib';
+import { hashSync } from 'bcryptjs';
 import t from 'tap';
 import { etcdLease } from '../../../src/api/etcd/keys.js';
 import { KeychainError } from '../../../src/base/errors.js';
+import { KeyLimits, passwordWarnings } from '../../../src/copy/backup/etcd-limits.js';
 import { type EtcdFileOptions, etcdPartsOf } from '../../../src/copy/backup/etcd-snapshot.js';
+import { readSnapshot, statusOf } from '../../../src/copy/backup/snapshot-file.js';
 import type { Part } from '../../../src/copy/backup/snapshot-format.js';
+import { KeyValue } from '../../../src/gen/mvccpb/kv.js';
 import { loginKeyOf } from '../../../src/model/auth/bcrypt.js';
 import { saltOf, whyNoLogin } from '../../../src/model/auth/password.js';
 import { fromState, noUsers } from '../../../src/model/auth/users.js';
@@ -100,4 +105,64 @@ t.test('a cut or changed file is refused, and leaves no data directory', async (
     stderr: /SHA-256 does not match/,
   });
   t.notOk(existsSync(join(dir, 'new')));
+});
+
+/** etcd 3.7 got the keys a to c, and the user open with an empty password. It was restored with a bump of 1000, and then lost b. */
+const bumped = fileURLToPath(
+  new URL('../../../../test/fixtures/etcd/snapshot-bumped.zip', import.meta.url),
+);
+
+t.test(
+  'a zipped snapshot of a restored etcd is read, and warns before its first part',
+  async (t) => {
+    const events: string[] = [];
+    for await (const part of readSnapshot(bumped, { warn: (text) => events.push(text) })) {
+      events.push(part.$case);
+      if (part.$case === 'end') t.has(part.value, { keys: 2, revision: 1_005 });
+      if (part.$case === 'others')
+        t.match(part.value.users?.earlierChanges, {
+          compactedRevision: 1_004,
+          spans: [{ deleted: 1_005 }],
+        });
+    }
+    t.match(events, [/password of "open" is empty.*user passwd/, 'begin', 'keys', 'others', 'end']);
+  },
+);
+
+t.test('gzip is unpacked, and other packings name their remedy', async (t) => {
+  const file = join(t.testdir(), 'etcd.db');
+  const statusOfBytes = (bytes: Buffer) => {
+    writeFileSync(file, bytes);
+    return statusOf(file);
+  };
+  const gzipped = gzipSync(fixture('3.5.db'));
+  t.has(await statusOfBytes(gzipped), { revision: 308 });
+  await t.rejects(statusOfBytes(gzipped.subarray(0, -99)), {
+    reason: 'CORRUPT',
+    message: /damaged gzip/,
+  });
+  await t.rejects(statusOfBytes(readFileSync(bumped).subarray(0, -99)), /damaged zip/);
+  await t.rejects(statusOfBytes(Buffer.from('28b52ffd', 'hex')), /packed with zstd.*unpack it/);
+  const tar = Buffer.concat([Buffer.alloc(257), Buffer.from('ustar')]);
+  await t.rejects(statusOfBytes(gzipSync(tar)), /packed with tar and gzip/);
+});
+
+t.test('a lease with too many names is named, and refused if it could never end', async (t) => {
+  const limits = new KeyLimits();
+  const add = (mebibytes: number): void => {
+    const stored = { ...KeyValue.decode(Buffer.of()), key: Buffer.alloc(4_096), lease: '255' };
+    for (let n = 0; n < 256 * mebibytes; n += 1) limits.check(stored);
+  };
+  add(3);
+  t.same(limits.warnings(), []);
+  add(2);
+  t.match(limits.warnings(), [/lease ff have 5242880 bytes.*several leases/]);
+  add(8);
+  t.throws(() => limits.warnings(), { reason: 'BAD_REQUEST', message: /several leases in etcd/ });
+});
+
+t.test('the search for empty passwords is bounded, and says what it left out', async (t) => {
+  const costly = hashSync('', 4).replace('$04$', '$20$');
+  const users = [hashSync('x', 4), costly].map((password) => ({ name: 'u', password, roles: [] }));
+  t.match(passwordWarnings(users), { length: 1, 0: /passwords of 1 users were not checked/ });
 });

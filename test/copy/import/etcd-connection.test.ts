@@ -33,21 +33,42 @@ function refuse(code: status, message: string): Answer {
 }
 
 /** A server that gives these answers, and then echoes. */
-async function connectTo(t: Test, ...answers: Answer[]): Promise<EtcdConnection> {
+async function listen(t: Test, ...answers: Answer[]): Promise<string> {
   const server = createServer().on('stream', (stream: ServerHttp2Stream) => {
     const chunks: Buffer[] = [];
     stream.on('error', () => undefined).on('data', (chunk: Buffer) => chunks.push(chunk));
     stream.on('end', () => (answers.shift() ?? echo)(stream, Buffer.concat(chunks)));
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
-  const addresses = [`127.0.0.1:${(server.address() as AddressInfo).port}`];
+  t.teardown(() => void server.close());
+  return `127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
+
+function connectionTo(t: Test, ...addresses: readonly string[]): EtcdConnection {
   const connection = new EtcdConnection({ addresses, clock: systemClock, say: () => undefined });
-  t.teardown(() => {
-    connection.close();
-    server.close();
-  });
+  t.teardown(() => connection.close());
   return connection;
 }
+
+async function connectTo(t: Test, ...answers: Answer[]): Promise<EtcdConnection> {
+  return connectionTo(t, await listen(t, ...answers));
+}
+
+t.test('a read leaves a member that hangs, and a write waits for its outcome', async (t) => {
+  const arrived: (() => void)[] = [];
+  const hang: Answer = (stream, body) => arrived.push(() => stream.destroyed || echo(stream, body));
+  const noLogin = refuse(status.INVALID_ARGUMENT, 'etcdserver: user name is empty');
+  const sound: Answer = (stream, body) => (body.includes('read') ? echo : noLogin)(stream, body);
+  const members = await Promise.all(
+    [hang, sound].map((each) => listen(t, ...Array(99).fill(each))),
+  );
+  const etcd = connectionTo(t, ...members);
+  const write = etcd.callOnce(method, 'write');
+  t.equal(await etcd.call(method, 'read'), 'read');
+  t.equal(etcd.address, members[1]);
+  for (const answer of arrived) answer();
+  t.equal(await write, 'write');
+});
 
 t.test('a burst has an answer for each call', async (t) => {
   const text = 'x'.repeat(100_000);

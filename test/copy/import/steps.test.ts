@@ -71,8 +71,11 @@ t.test('a transaction has at most 128 keys, or 1 MiB', async (t) => {
     const object = { value: Buffer.alloc(size), lease: undefined };
     return { key: bytes('a'), object, known: 0 };
   };
-  const sizes = (steps: readonly Step[]): readonly number[] =>
-    [...partsOf(steps)].map(({ length }) => length);
-  t.same(sizes(Array.from({ length: 300 }, () => step(1))), [128, 128, 44]);
-  t.same(sizes([step(600_000), step(600_000), step(2 << 20), step(1)]), [1, 1, 1, 1]);
+  const sizes = async (steps: readonly Step[]): Promise<readonly number[]> => {
+    const lengths: number[] = [];
+    for await (const { length } of partsOf(steps)) lengths.push(length);
+    return lengths;
+  };
+  t.same(await sizes(Array.from({ length: 300 }, () => step(1))), [128, 128, 44]);
+  t.same(await sizes([step(600_000), step(600_000), step(2 << 20), step(1)]), [1, 1, 1, 1]);
 });

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
-import { type ChildProcess, spawn } from 'node:child_process';
+import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import { credentials } from '@grpc/grpc-js';
 import { addressOf } from '../../../src/base/address.js';
 import { until } from '../base/until.js';
@@ -59,6 +60,8 @@ interface PairOptions {
   /** Members of each store. */
   readonly count: number;
   readonly isSecure?: boolean;
+  /** Of our servers. */
+  readonly flags?: readonly string[];
   readonly etcdFlags?: readonly string[];
 }
 
@@ -125,6 +128,58 @@ export class Pair {
     return stderr;
   }
 
+  /** Restores etcd from its own snapshot, as its manual advises for Kubernetes. */
+  async restoreEtcd(etcdutl: string, bump: number): Promise<void> {
+    const { etcd } = this;
+    const file = join(etcd.dir, 'former.db');
+    await saveSnapshot(await this.client(etcd), file);
+    for (const { id, dataDir, group = [] } of etcd.processes) {
+      await etcd.wipe(id);
+      const url = etcd.urlOf(etcd.peer(id));
+      const place = [
+        `--name=${id}`,
+        `--data-dir=${dataDir}`,
+        `--initial-advertise-peer-urls=${url}`,
+      ];
+      const bumped = [`--bump-revision=${bump}`, '--mark-compacted'];
+      await promisify(execFile)(etcdutl, [
+        'snapshot',
+        'restore',
+        file,
+        ...place,
+        ...group,
+        ...bumped,
+      ]);
+    }
+    await etcd.launch();
+  }
+
+  /** Kills the leader of etcd or our head, and starts it again. */
+  async restartLeader(lab: Lab): Promise<void> {
+    const isEtcd = lab === this.etcd;
+    let leader = isEtcd ? 's1' : ((await lab.client().members()).members[0]?.id ?? 's1');
+    for (const id of isEtcd ? lab.ids : [])
+      if (/^etcd_server_is_leader 1/m.test(await lab.metrics(id))) leader = id;
+    await this.restart(lab, leader);
+  }
+
+  async restart(lab: Lab, id: string): Promise<void> {
+    await lab.kill(id);
+    if (lab === this.ours) return lab.launch(id);
+    lab.start(id);
+    // A fenced etcd fails its health check.
+    await until('etcd answers', async () => (await lab.fetch(id, '/version')).ok);
+  }
+
+  /** Raises and disarms NOSPACE, as after a full disk. etcd 3.4 and 3.5 then take writes in spite of a fence. */
+  async disarmNoSpace(): Promise<void> {
+    const etcd = await this.client(this.etcd);
+    for (const action of ['ACTIVATE', 'DEACTIVATE'])
+      await until(action, () =>
+        succeed(etcd, 'Alarm', { action, memberID: '1', alarm: 'NOSPACE' }),
+      );
+  }
+
   /** Makes the standby, and runs the work while a follower copies, once in each direction. */
   async bothWays(work: (active: EtcdClient, copy: EtcdClient) => Promise<void>): Promise<void> {
     await this.restore();
@@ -139,7 +194,8 @@ export class Pair {
   }
 
   move(...words: readonly string[]): Tool {
-    return this.#run('move', `--etcd=${this.etcd.addresses('proxy').join()}`, words);
+    // Clients use the first member, so the commands begin with the last one.
+    return this.#run('move', `--etcd=${this.etcd.addresses('proxy').reverse().join()}`, words);
   }
 
   import(...words: readonly string[]): Tool {

@@ -49,7 +49,28 @@ export interface AuthState {
   readonly users: readonly User[];
   readonly roles: readonly Role[];
   /** Absent: the cluster has never been a standby. */
-  readonly standby?: Standby | undefined;
+  readonly standby?:
+    | Standby
+    | undefined;
+  /** Only in a cluster that was made as a standby from a snapshot of etcd. It never changes. */
+  readonly earlierChanges?: EarlierChanges | undefined;
+}
+
+/** A summary of the history in a snapshot of etcd (M1). No key outside the spans changed after `compacted_revision`. */
+export interface EarlierChanges {
+  readonly compactedRevision: number;
+  /** Of the snapshot. */
+  readonly revision: number;
+  readonly spans: readonly ChangedSpan[];
+}
+
+export interface ChangedSpan {
+  /** Keys from the first one on, and before the second one. An empty end is open. */
+  readonly from: Uint8Array;
+  readonly to: Uint8Array;
+  /** The newest revision of a key that exists, and that of the newest deletion; 0: none. */
+  readonly put: number;
+  readonly deleted: number;
 }
 
 /** The part of a cluster in a move from etcd (M1). */
@@ -190,7 +211,15 @@ export interface DisableAuth {
 }
 
 function createBaseAuthState(): AuthState {
-  return { revision: 0, enabled: false, tokenKey: noBytes, users: [], roles: [], standby: undefined };
+  return {
+    revision: 0,
+    enabled: false,
+    tokenKey: noBytes,
+    users: [],
+    roles: [],
+    standby: undefined,
+    earlierChanges: undefined,
+  };
 }
 
 export const AuthState: MessageFns<AuthState> = {
@@ -212,6 +241,9 @@ export const AuthState: MessageFns<AuthState> = {
     }
     if (message.standby !== undefined) {
       Standby.encode(message.standby, writer.fork(50)).join();
+    }
+    if (message.earlierChanges !== undefined) {
+      EarlierChanges.encode(message.earlierChanges, writer.fork(58)).join();
     }
     return writer;
   },
@@ -275,6 +307,161 @@ export const AuthState: MessageFns<AuthState> = {
             }
 
             message.standby = Standby.decode(reader, reader.uint32());
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.earlierChanges = EarlierChanges.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseEarlierChanges(): EarlierChanges {
+  return { compactedRevision: 0, revision: 0, spans: [] };
+}
+
+export const EarlierChanges: MessageFns<EarlierChanges> = {
+  encode(message: EarlierChanges, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.compactedRevision !== 0) {
+      writer.uint64(8, message.compactedRevision);
+    }
+    if (message.revision !== 0) {
+      writer.uint64(16, message.revision);
+    }
+    for (const v of message.spans) {
+      ChangedSpan.encode(v!, writer.fork(26)).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): EarlierChanges {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseEarlierChanges() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.compactedRevision = reader.uint64Number();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.revision = reader.uint64Number();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.spans.push(ChangedSpan.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseChangedSpan(): ChangedSpan {
+  return { from: noBytes, to: noBytes, put: 0, deleted: 0 };
+}
+
+export const ChangedSpan: MessageFns<ChangedSpan> = {
+  encode(message: ChangedSpan, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.from.length !== 0) {
+      writer.bytes(10, message.from);
+    }
+    if (message.to.length !== 0) {
+      writer.bytes(18, message.to);
+    }
+    if (message.put !== 0) {
+      writer.uint64(24, message.put);
+    }
+    if (message.deleted !== 0) {
+      writer.uint64(32, message.deleted);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ChangedSpan {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseChangedSpan() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.from = reader.bytes();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.to = reader.bytes();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.put = reader.uint64Number();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.deleted = reader.uint64Number();
             continue;
           }
         }

@@ -46,9 +46,30 @@ export const standby: readonly Mutant[] = [
   one(
     'standby: a watch skips a change from before the snapshot',
     'M1',
-    'chain/watches/watches.ts',
-    'version.revision < watch.next',
-    'version.revision <= watch.next',
+    'chain/watches/before-snapshot.ts',
+    'version.revision < next',
+    'version.revision <= next',
+  ),
+  one(
+    'standby: a watch skips a deletion from before the snapshot',
+    'M1',
+    'model/operations/earlier-changes.ts',
+    'span.deleted >= from',
+    'span.deleted > from',
+  ),
+  one(
+    'move: a fence counts because etcd lists it',
+    'M3',
+    'copy/move/fences.ts',
+    'return this.#etcd.refusesWrites();',
+    'return term > 0;',
+  ),
+  one(
+    'copy: a page of etcd skips the keys up to its end',
+    'M3',
+    'copy/import/pages.ts',
+    'from = keyAfter(last);',
+    'from ??= keyAfter(last);',
   ),
   one(
     'move: a series deletes a key that it has put',
