@@ -88,15 +88,20 @@ const renderedByOlderChart: Steps = {
   },
 };
 
-async function refusesFormerCa(t: Test, store: Namespace): Promise<void> {
+async function keepsCertificates(t: Test, store: Namespace): Promise<void> {
+  const secrets = () =>
+    store.shell(
+      "kubectl get secret keychaindb-ca keychaindb-tls keychaindb-client-app -o 'jsonpath={..data}'",
+    );
+  const first = await secrets();
   await store.shell('kubectl delete pod/writer secret/keychaindb-ca');
-  await store.upgrade('--set auth.enabled=false,auth.users=null');
-  const certificate = () => store.shell("kubectl get secret keychaindb-tls -o 'jsonpath={.data}'");
+  await store.upgrade('--set tls.days=800');
   await restart(store);
-  const before = await certificate();
-  await t.rejects(store.shell('helm rollback keychaindb'), /keychaindb-rollback/);
-  t.match(store.started.at(-1)?.log, /is not trusted/);
-  t.equal(await certificate(), before);
+  const renewed = await secrets();
+  t.not(renewed, first);
+  await store.shell('helm rollback keychaindb');
+  t.equal(await secrets(), renewed);
+  await restart(store);
 }
 
 async function shrinksOlderImage(t: Test, store: Namespace): Promise<void> {
@@ -143,7 +148,9 @@ t.test('the chart on one node', { skip }, async (t) => {
     inNamespace('older', 'rollbacks', async (t, store) => {
       await run(t, fromOlderChart, { store, shop: store });
       if (t.passing())
-        await t.test('a rollback to a former CA is refused', (t) => refusesFormerCa(t, store));
+        await t.test('a rollback keeps the renewed certificates', (t) =>
+          keepsCertificates(t, store),
+        );
     }),
     inNamespace('rendered', '`helm template`', (t, store) =>
       run(t, rendered, { store, shop: store }),

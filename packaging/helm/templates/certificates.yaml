@@ -81,44 +81,54 @@ spec:
 {{ include "keychaindb.certificateJobs" (dict "Values" .Values "Release" .Release "Capabilities" .Capabilities "holders" $holders) }}
 
 {{- else if not $tls.existingSecret }}
+{{- /*
+A rollback applies the objects of an older revision, and would bring back certificates that are about to expire. So the secrets are
+hooks of an installation and an upgrade, and belong to no revision. Like the volumes they outlive the release, so that clients trust the
+next one. Earlier charts had them among their objects: without "keep", the upgrade from one of those would delete them.
+*/}}
+{{- $labels := include "keychaindb.labels" . | fromYaml | merge (dict "app.kubernetes.io/managed-by" "Helm") }}
+{{- $annotations := dict }}
+{{- if not $tls.renderOnce }}
+  {{- $annotations = dict "helm.sh/hook" "pre-install,pre-upgrade" "helm.sh/hook-weight" "1" "helm.sh/resource-policy" "keep" }}
+  {{- /* With these and the label, tls.renderOnce can take the secrets over. */}}
+  {{- $annotations = dict "meta.helm.sh/release-name" .Release.Name "meta.helm.sh/release-namespace" $namespace | merge $annotations }}
+{{- end }}
+{{- $present := (lookup "v1" "Secret" $namespace (print $name "-ca")).data }}
 {{- $ca := "" }}
-{{- with (lookup "v1" "Secret" $namespace (print $name "-ca")).data }}
+{{- with $present }}
   {{- $ca = buildCustomCert (get . "tls.crt") (get . "tls.key") }}
 {{- else }}
   {{- $ca = genCAWithKey (print $name " CA") 3650 (genPrivateKey "ecdsa") }}
 {{- end }}
-# No pod mounts this. Like the volumes it outlives the release, so that clients trust the next one.
+{{- /* Helm deletes a hook before it makes it again, and the CA must never be missing. */}}
+{{- if or $tls.renderOnce (not $present) }}
+# No pod mounts this.
 apiVersion: v1
 kind: Secret
 type: kubernetes.io/tls
 metadata:
   name: {{ $name }}-ca
-  labels: {{- include "keychaindb.labels" . | nindent 4 }}
-  annotations: { helm.sh/resource-policy: keep }
+  labels: {{- toYaml $labels | nindent 4 }}
+  annotations: {{- merge (dict "helm.sh/resource-policy" "keep") $annotations | toYaml | nindent 4 }}
 data:
   tls.crt: {{ b64enc $ca.Cert }}
   tls.key: {{ b64enc $ca.Key }}
+{{- end }}
 {{- range $secret, $holder := $holders }}
 {{- $issued := genSignedCertWithKey .commonName .addresses .hosts (int $tls.days) $ca (genPrivateKey "ecdsa") }}
-{{- /* A rollback brings this revision's certificates back. Its job first tries a copy of the servers' one (trim.yaml). */}}
-{{- range ternary (list (print $name "-rollback") $secret) (list $secret) (all .hosts $seesCluster) }}
 ---
 apiVersion: v1
 kind: Secret
 type: kubernetes.io/tls
 metadata:
-  name: {{ . }}
-  labels: {{- include "keychaindb.labels" $ | nindent 4 }}
-  {{- if ne . $secret }}
-  annotations:
-    helm.sh/hook: pre-rollback,post-rollback
-    helm.sh/hook-weight: "-1"
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+  name: {{ $secret }}
+  labels: {{- toYaml $labels | nindent 4 }}
+  {{- with $annotations }}
+  annotations: {{- toYaml . | nindent 4 }}
   {{- end }}
 data:
   ca.crt: {{ b64enc $ca.Cert }}
   tls.crt: {{ b64enc $issued.Cert }}
   tls.key: {{ b64enc $issued.Key }}
-{{- end }}
 {{- end }}
 {{- end }}

@@ -23,7 +23,6 @@ the hooks of the revision that it goes back to. A job runs before the change, an
 {{- end }}
 
 {{- range $job, $hooks := $jobs }}
-{{- $hasCopy := and (eq $job "rollback") (not (or $tls.existingSecret $tls.certManager.enabled)) }}
 ---
 apiVersion: batch/v1
 kind: Job
@@ -68,8 +67,8 @@ spec:
       volumes:
         - name: certs
           secret:
-            secretName: {{ ternary (print $name "-rollback") (include "keychaindb.serverSecret" $) $hasCopy | quote }}
+            secretName: {{ include "keychaindb.serverSecret" $ | quote }}
             defaultMode: 0440
             # Argo CD runs the hooks of an upgrade before its first sync, too.
-            optional: {{ not $hasCopy }}
+            optional: true
 {{- end }}
