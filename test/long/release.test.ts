@@ -172,6 +172,22 @@ async function installsDeb(t: Test): Promise<void> {
   t.same(readdirSync(join(dir, data), { recursive: true }), stored);
 }
 
+/** The scripts run in a mount namespace, with stand-ins for systemd. */
+async function obeysPolicy(t: Test): Promise<void> {
+  const calls = (policy: number, script: string): string =>
+    shell(`unshare --mount sh -ec '
+      for place in /run /usr/sbin; do mount -t tmpfs none $place; done
+      mkdir -p /run/systemd/system; cd /usr/sbin
+      printf "#!/bin/sh\\nexit ${policy}" > policy-rc.d
+      printf "#!/bin/sh\\necho called \\$*" | tee systemctl > systemd-sysusers
+      chmod +x *; PATH=/usr/sbin:$PATH sh ${root}/packaging/debian/${script}'`);
+  t.match(calls(0, 'postinst configure 0.5.0'), 'called try-restart --no-block');
+  t.notMatch(calls(101, 'postinst configure 0.5.0'), /called.*start/);
+  t.notMatch(calls(0, 'postinst configure'), /called.*start/);
+  t.match(calls(0, 'prerm remove'), 'called stop');
+  t.notMatch(calls(101, 'prerm remove'), 'called stop');
+}
+
 t.test('a release', needs('helm', 'dpkg-deb'), async (t) => {
   const given = process.env['RELEASE_DIR'];
   if (given) symlinkSync(resolve(given), join(dir, 'out'));
@@ -191,4 +207,8 @@ t.test('a release', needs('helm', 'dpkg-deb'), async (t) => {
     { skip },
     installsDeb,
   );
+  await t.test('obeys policy-rc.d', { skip }, obeysPolicy);
+  await t.test('lintian finds no error', needs('lintian'), async (t) => {
+    t.notMatch(shell('lintian --allow-root --fail-on none out/*_amd64.deb'), /^E: /m);
+  });
 });

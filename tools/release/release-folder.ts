@@ -85,7 +85,7 @@ function packageFiles(arch: Architecture): readonly string[] {
     packages: Record<string, { dev?: boolean; cpu?: readonly string[] }>;
   };
   const unused = new RegExp(
-    `(\\.(map|[cm]?ts|musl\\.node)|/(README|CHANGELOG)\\.md|/node_modules|/(rocksdb|classic-level)/deps)$|/prebuilds/(?!linux-${arch})`,
+    `(\\.(map|[cm]?ts|musl\\.node)|/(README|CHANGELOG)\\.md|/\\.npmignore|/node_modules|/(rocksdb|classic-level)/deps)$|/prebuilds/(?!linux-${arch})`,
   );
   return Object.entries(packages).flatMap(([path, { dev, cpu }]) => {
     if (path === '' || dev) return [];
