@@ -10,6 +10,7 @@ import { memberOf, registryOf, view } from '../support/views.js';
 const { detectionMs } = timing;
 
 interface Facts {
+  readonly minCopies?: number;
   readonly behind?: string;
   readonly silent?: string;
   readonly silentMs?: number;
@@ -17,8 +18,8 @@ interface Facts {
 }
 
 function leaderOf(length: number, members: string, others: string, facts: Facts = {}) {
-  const { behind = '', silent = '', silentMs = 4 * detectionMs, more = [] } = facts;
-  const registry = registryOf({ ...view(5, members, others), length });
+  const { behind = '', silent = '', silentMs = 4 * detectionMs, more = [], minCopies } = facts;
+  const registry = registryOf({ ...view(5, members, others), length, minCopies });
   const beats = [...registry.view.members, ...registry.view.others].map(({ id, storeId }) => {
     const replica = { current: !behind.includes(id), source: 'a' };
     const last = { generation: 1, index: behind.includes(id) ? 0 : 1 };
@@ -49,6 +50,11 @@ t.test('a spare makes room when the chain is too long; a full member never does'
   const detector = emptyDetector(0);
   evicted(detector, 's', 'surplus', 0);
   t.equal(detector.losses.heldMs('s', 0), 0, 'and is not held back for that');
+});
+
+t.test('a length below the minimum of copies does not make the view short', async (t) => {
+  t.equal(look(1, 'a s~spare', '', { minCopies: 2 }), '');
+  t.equal(look(1, 'a s~spare b', '', { minCopies: 2 }), 'evict s at 5');
 });
 
 t.test('a spare changes places with one in a zone that the chain lacks', async (t) => {

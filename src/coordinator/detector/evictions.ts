@@ -8,7 +8,7 @@ import type { Facts } from './facts.js';
 import { isOutlived, isOutlivedByProbe } from './last-copy.js';
 import { doubtedDetections, freeingMs, stuckMsMax, vouchedDetections } from './limits.js';
 import { severedMember } from './severed.js';
-import { surplusSpare } from './standby.js';
+import { lengthOf, surplusSpare } from './standby.js';
 import { type Heard, hasJustStarted } from './state.js';
 import { fillTogether, lacksRoom } from './stores.js';
 
@@ -238,7 +238,8 @@ function isReady(node: Member | undefined, facts: Facts): boolean {
 }
 
 /** R32: a spare leaves a chain that is longer than it should be, once all members work in it. */
-function surplus({ view: { length, epoch }, serving, beatOf }: Facts): Finding | undefined {
+function surplus({ view, serving, beatOf }: Facts): Finding | undefined {
+  const [length, { epoch }] = [lengthOf(view), view];
   const member = surplusSpare(serving, length);
   if (!serving.every((m) => beatOf(m)?.activeEpoch === epoch)) return undefined;
   return member && { member, evidence: `a spare, and the chain has its length of ${length}` };

@@ -1,6 +1,11 @@
-import type { Member } from '../../gen/keychaindb/v1/coordinator.js';
+import type { Member, View } from '../../gen/keychaindb/v1/coordinator.js';
 
 /* R32: which spares stand in the chain. Full members always do. */
+
+/** How many members spares fill the chain up to; 0: they wait. A length below the minimum of copies would stop all writes (C5). */
+export function lengthOf({ length, minCopies = 1 }: View): number {
+  return length === 0 ? 0 : Math.max(length, minCopies);
+}
 
 /**
  * The spares that the chain wants now, the best one first. A current one serves within a second, so it goes before one in a better zone;
