@@ -63,3 +63,9 @@ export function patienceMs(limitMs: number, lateMs: number, mostMs = patienceMsM
   if (lateMs < lateMsMin) return limitMs;
   return Math.max(limitMs, Math.min(limitMs + latePatience * lateMs, mostMs));
 }
+
+/**
+ * Milliseconds within which servers that start together find each other, and a name follows its server to a new IP address. A shorter
+ * wait is not reported as a mistake of the operator.
+ */
+export const settlingMs = 60_000;

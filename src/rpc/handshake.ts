@@ -1,6 +1,8 @@
 import type { Clock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { plain } from '../base/terminal-text.js';
+import { AddressBook, type Introduced } from './address-book.js';
+import { TransportError } from './network.js';
 import { OwnCluster } from './own-cluster.js';
 import {
   type ProtocolVersion,
@@ -21,6 +23,8 @@ const refusedMs = 30_000;
 const refusedMax = 64;
 /** Characters of a peer's name that are kept. */
 const nameMax = 140;
+/** The same for an address: the longest name of a host, and a port. */
+const addressMax = 260;
 
 /** A process with which nothing is exchanged. */
 export interface RefusedPeer {
@@ -58,6 +62,7 @@ export interface HandshakeOptions {
  */
 export class Handshake {
   readonly cluster: OwnCluster;
+  readonly peers: AddressBook;
   #said: Said;
   #headers: Readonly<Record<string, string>>;
   readonly #own: { readonly process: string; readonly version: ProtocolVersion };
@@ -71,6 +76,7 @@ export class Handshake {
     this.#said = { process, version: versionText(version) };
     this.#headers = headersOf(this.#said);
     this.cluster = new OwnCluster(options.clock);
+    this.peers = new AddressBook(options.clock);
     this.cluster.whenKnown(() => this.#say({ cluster: this.cluster.hex }));
   }
 
@@ -111,12 +117,33 @@ export class Handshake {
   ): KeychainError | undefined {
     const said = saidInHeaders(header);
     const address = said.address ?? from.slice(0, from.lastIndexOf(':'));
-    return this.#otherVersion(said, from) ?? this.#otherCluster(said, address);
+    const refusal = this.#otherVersion(said, from) ?? this.#otherCluster(said, address);
+    if (refusal === undefined) this.peers.met(introduced(said));
+    return refusal;
   }
 
-  /** Compares versions and clusters. Returns the reason why nothing is exchanged with the peer. */
-  heard(said: Said, where: string): KeychainError | undefined {
-    return this.#otherVersion(said, where) ?? this.#otherCluster(said, where);
+  /**
+   * Compares version, cluster and id of a process that was dialed. Returns the reason why nothing is exchanged with it.
+   * @param where host:port that was dialed
+   * @param ip the address that the connection has reached, if the transport tells
+   */
+  heard(said: Said, where: string, ip?: string): KeychainError | undefined {
+    const refusal =
+      this.#otherVersion(said, where) ??
+      this.#otherCluster(said, where) ??
+      this.#otherProcess(said, where, ip);
+    if (refusal === undefined) this.peers.met(introduced(said));
+    if (ip !== undefined) this.peers.dialed(where, ip, refusal === undefined);
+    return refusal;
+  }
+
+  /** N6. The other process may have run a call already. */
+  #otherProcess(said: Said, where: string, ip: string | undefined): KeychainError | undefined {
+    const answerer = introduced(said);
+    const meant = this.peers.meantInstead(where, answerer);
+    if (meant === undefined) return undefined;
+    const why = `${answerer.id} answers${ip === undefined ? '' : ` at ${ip}`} in place of ${meant}`;
+    return new TransportError(where, why, true);
   }
 
   /** NO_LEADER: every release knows that nothing was done, and that another address may fare better. */
@@ -149,11 +176,13 @@ export class Handshake {
     return why;
   }
 
-  /** Notes the error with which a peer refused this process. */
-  refusedBy(error: KeychainError, where: string): void {
+  /** Notes the error with which a peer refused this process. Returns whether the peer belongs to another cluster. */
+  refusedBy(error: KeychainError, where: string, ip?: string): boolean {
     const { process, version, cluster } = error.metadata;
     if (error.reason === 'VERSION_UNKNOWN') this.#note(named(process ?? where), version, error);
-    if (error.reason === 'NO_LEADER') this.#isStranger(process, where, cluster);
+    const isStranger = error.reason === 'NO_LEADER' && this.#isStranger(process, where, cluster);
+    if (isStranger && ip !== undefined) this.peers.dialed(where, ip, false);
+    return isStranger;
   }
 
   #note(process: string, said: string | undefined, why: KeychainError): void {
@@ -193,6 +222,11 @@ export function saidInHeaders(header: (name: string) => string | undefined): Sai
     cluster: header(ownClusterHeader),
     address: address && decoded(address),
   };
+}
+
+function introduced({ process, address }: Said): Introduced {
+  const id = process?.slice(process.indexOf(' ') + 1);
+  return { id: id && named(id), address: address?.slice(0, addressMax) };
 }
 
 function decoded(text: string): string {

@@ -29,10 +29,12 @@ export interface CallOptions {
 export class TransportError extends KeychainError {
   /** False: the request never left, so it has changed nothing. */
   readonly wasSent: boolean;
+  readonly why: string;
 
   constructor(address: string, why: string, wasSent: boolean) {
     super('NOT_SERVING', `${address} could not be asked: ${why}`);
     this.wasSent = wasSent;
+    this.why = why;
   }
 }
 

@@ -13,7 +13,8 @@ export type HaltCause = 'lastCopy' | 'repeated' | 'tooManyCopies' | 'noSource';
 export type DeletionCause = 'replaced' | 'noSpace';
 
 interface LifeEvents {
-  Waiting: { why: string };
+  /** `isLong`: the wait is unlikely to end by itself. */
+  Waiting: { why: string; isLong: boolean };
   Founded: { clusterId: string };
   Joined: { coordinator: string };
   /** The server has started without the store that the cluster knew. `at`: wall milliseconds. */
@@ -56,7 +57,7 @@ export function removalNotice(id: string): string {
 }
 
 const lines: { [Type in keyof LifeEvents]?: (event: EventOf<Type>, id: string) => Line } = {
-  Waiting: ({ why }, id) => ['warn', `${id} waits: ${why}`],
+  Waiting: ({ why, isLong }, id) => [isLong ? 'warn' : 'info', `${id} waits: ${why}`],
   Founded: ({ clusterId }, id) => ['info', `${id} founds the new cluster ${clusterId}`],
   Joined: ({ coordinator }, id) => ['info', `${id} joins the coordinators as ${coordinator}`],
   DiskReplaced: ({ dir, at }, id) => [

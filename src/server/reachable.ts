@@ -50,6 +50,6 @@ export async function probeOwnAddress(
     ),
   );
   if (answers.length === 0 || answers.some(({ isReachable }) => isReachable)) return;
-  const message = `this server listens on ${listen}, and no coordinator can connect to it at ${address}: correct --advertise or its entry in --cluster, or open the firewall`;
+  const message = `this server listens on ${listen}, and no coordinator can connect to it at ${address} yet. A new name may take a minute to resolve; if this lasts, correct --advertise or its entry in --cluster, or open the firewall`;
   throw new KeychainError('NOT_SERVING', message);
 }

@@ -1,4 +1,5 @@
 import { noBytes, toHex } from '../base/bytes.js';
+import type { Cancel } from '../base/clock.js';
 import { KeychainError, leaveDamage } from '../base/errors.js';
 import { rememberSeen } from '../chain/store/node-store.js';
 import type { View } from '../gen/keychaindb/v1/coordinator.js';
@@ -45,6 +46,13 @@ export function adoptStored(cluster: OwnCluster, clusterId: Uint8Array, dir: str
   if (clusterId.byteLength === 0 || cluster.adopt(clusterId)) return;
   const message = `the data directory ${dir} belongs to cluster ${toHex(clusterId)}, and the node of this server to cluster ${cluster.hex}: bring back both directories of one cluster, or start with an empty --data-dir`;
   throw new KeychainError('BAD_REQUEST', message, { dir });
+}
+
+/** N6: keeps the addresses that have worked in this directory, for the next start. Cancel that before its store closes. */
+export function keepAddresses(folder: DataFolder, { handshake: { peers }, fatal }: Host): Cancel {
+  const store = (): void => void folder.storeAddresses(peers.working).catch(fatal);
+  if (JSON.stringify(peers.working) !== JSON.stringify(folder.addresses)) store();
+  return peers.whenChanged(store);
 }
 
 /** May node and proxy follow the coordinator at this address, which shows a view of this cluster? */

@@ -1,6 +1,7 @@
 import { BehaviorSubject } from 'rxjs';
 import { KeychainError } from '../base/errors.js';
 import { plain } from '../base/terminal-text.js';
+import { settlingMs } from '../base/timing.js';
 import { ChainService } from '../gen/keychaindb/v1/chain.js';
 import { CoordinatorService } from '../gen/keychaindb/v1/coordinator.js';
 import { KVService } from '../gen/keychaindb/v1/kv.js';
@@ -24,18 +25,20 @@ const newReasonMs = 3_000;
 /** Milliseconds between lines with the same reason. */
 const sameReasonMs = 30_000;
 
-/** Why a server waits. It is logged if the wait lasts. */
+/** Why a server waits. It is logged if the wait lasts, and as a warning if it lasts long. */
 export class WaitReason {
   text: string;
   readonly #id: string;
   readonly #host: Host;
+  readonly #since: number;
   #logged: { readonly text: string; readonly at: number };
 
   constructor(id: string, host: Host) {
     this.#id = id;
     this.#host = host;
     this.text = `${id} looks for its cluster`;
-    this.#logged = { text: '', at: host.clock.monotonic() };
+    this.#since = host.clock.monotonic();
+    this.#logged = { text: '', at: this.#since };
   }
 
   set(why: string): void {
@@ -44,7 +47,11 @@ export class WaitReason {
     this.text = text;
     if (at - this.#logged.at < (text === this.#logged.text ? sameReasonMs : newReasonMs)) return;
     this.#logged = { text, at };
-    this.#host.life$.next({ type: 'Waiting', why: plain(why) });
+    this.#host.life$.next({
+      type: 'Waiting',
+      why: plain(why),
+      isLong: at - this.#since >= settlingMs,
+    });
   }
 }
 

@@ -490,7 +490,18 @@ t.test(
       'the link from a to c loses large messages; c stays out of the chain',
     ]);
     t.match(messages(WAITING, a, b, said('c', 'b')), ['c joins when it has worked for 5 s more']);
-    t.match(messages(OFFLINE, cut, b), ['the link from a to c is silent']);
+    t.match(messages(OFFLINE, cut, b), ['a cannot reach c at c:1']);
+    const undialed = (symptomMs: number) => {
+      const failure = 'b answers at 192.0.2.7 in place of c';
+      const peers = [{ peer: 'c', symptom: LinkSymptom.SILENT, symptomMs, proofMs: 0, failure }];
+      const vitals = { ...NodeVitals.decode(new Uint8Array()), links: { peers } };
+      const members = [serving('a'), serving('b'), memberOf('c', WAITING)];
+      return reportOf(members, [node('a', { vitals }), b, said('c')]).problems;
+    };
+    const message =
+      'a cannot reach c at c:1 (b answers at 192.0.2.7 in place of c); c stays out of the chain';
+    t.match(undialed(9_000), [{ message, passing: true, command: /^wait/ }]);
+    t.match(undialed(90_000), [{ message, passing: false, command: /firewalls/ }]);
     t.same(messages(OFFLINE, cut, said('b', 'c', LinkSymptom.SILENT)), ['node c is down']);
     t.same(messages(SERVING, said('a', '', undefined, 3_000), b, said('c')), [
       'no write was committed for 3 s: the entries have come as far as a',

@@ -1,13 +1,18 @@
 import { EventEmitter } from 'node:events';
+import { chmodSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import t from 'tap';
 import { KeychainError } from '../../src/base/errors.js';
 import { ConnectionLimit } from '../../src/cmd/host/connection-limit.js';
+import { warnIfReadable } from '../../src/cmd/host/directories.js';
 import { checkOwner } from '../../src/cmd/host/file-owner.js';
 import { untilOwnAddress } from '../../src/cmd/host/own-address.js';
 import { explainSilence } from '../../src/cmd/verbs/client-command.js';
 import { oneAtATime } from '../../src/net/dial/shared-lookup.js';
+import type { Host } from '../../src/server/host.js';
+import { WaitReason } from '../../src/server/waiting.js';
+import type { Logger } from '../../src/telemetry/log.js';
 import { ManualClock } from '../support/manual-clock.js';
 
 t.test('a process waits for its name and its address, and says so', async (t) => {
@@ -96,4 +101,27 @@ t.test('a command that waits for a stalled chain says so within five seconds', a
     [],
     'a refusal is an answer',
   );
+});
+
+t.test('the mode that fsGroup gives a volume is no mistake', async (t) => {
+  const dir = t.testdir();
+  const warnings = async (mode: number): Promise<number> => {
+    const said: unknown[] = [];
+    chmodSync(dir, mode);
+    await warnIfReadable(dir, { warn: (line: unknown) => said.push(line) } as unknown as Logger);
+    return said.length;
+  };
+  t.same([await warnings(0o2775), await warnings(0o775), await warnings(0o700)], [0, 1, 0]);
+});
+
+t.test('a wait for the cluster becomes a warning after a minute', async (t) => {
+  const clock = new ManualClock();
+  const events: object[] = [];
+  const life$ = { next: (event: object) => events.push(event) };
+  const reason = new WaitReason('s1', { clock, life$ } as unknown as Host);
+  for (const ms of [1_000, 4_000, 55_000]) {
+    await clock.pass(ms);
+    reason.set('s2 does not answer');
+  }
+  t.match(events, [{ isLong: false }, { isLong: true }]);
 });

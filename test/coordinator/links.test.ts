@@ -121,6 +121,22 @@ t.test(
   },
 );
 
+t.test('a node joins only when every member has dialed it', async (t) => {
+  const well = links('', UNSPECIFIED);
+  const report = { epoch: 5, id: 'c', incarnation: 1, next: MemberState.JOINING };
+  for (const [a, why] of [
+    [links('c', SILENT), 'it has failed'],
+    [links('c', UNSPECIFIED), 'it has no answer yet'],
+    [{ ...well, seenEpoch: 4 }, 'it may not know this incarnation'],
+  ] as const) {
+    t.equal(decide('a b|c', { a, b: well, c: well }), '', why);
+    t.equal(decide('a b c~sync', { a, b: { ...well, report }, c: well }), '', why);
+  }
+  t.equal(decide('a b|c', { a: well, b: well, c: well }), 'startSync c');
+  t.equal(decide('a b|c d', { a: links('c', SILENT) }), 'startSync d', 'it keeps no other out');
+  t.equal(decide('a|c', { a: links('c', SILENT) }), 'startSync c', 'a short view loses nothing');
+});
+
 t.test('the leader waits before it evicts a member that the others still hear', async (t) => {
   const b = { readLeaseMs: timing.readLeaseMs - 50 };
   t.equal(decide('a b c', {}, { c: 800 }), 'evict c');

@@ -3,6 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { copyFile } from 'node:fs/promises';
 import { connect as connectHttp2 } from 'node:http2';
 import { request } from 'node:https';
+import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text as textOf } from 'node:stream/consumers';
@@ -27,6 +28,7 @@ import type { Call } from '../../src/rpc/call.js';
 import { stream as streamMethod, unary } from '../../src/rpc/method.js';
 import { listenWith } from '../../tools/lab/base/listener.js';
 import { Certified, connectorOf, type Files } from '../support/certified.js';
+import { ManualClock } from '../support/manual-clock.js';
 
 /* An address with TLS, on this machine. Its handlers answer everything. */
 
@@ -280,6 +282,27 @@ t.test('a process tells once that it does not trust an address', async (t) => {
   for (let attempt = 0; attempt < 3; attempt += 1) await stream(listener.address, connector);
   t.match(told, [/signed by another CA/]);
   t.equal(told.length, 1);
+});
+
+t.test('a peer that hangs up in the handshake is reported only if it goes on', async (t) => {
+  const certified = await Certified.make(t);
+  const server = createServer((socket) => socket.once('data', () => socket.destroy()));
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  t.teardown(() => server.close());
+  const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const told: string[] = [];
+  const clock = new ManualClock();
+  const connector = new SecureConnector({
+    certificates: new Certificates(await certified.holder('c2', 'coordinator/c2')),
+    isForProcesses: true,
+    troubled: ({ message }) => told.push(message),
+    clock,
+  });
+  for (let attempt = 0; attempt < 3; attempt += 1) await stream(address, connector);
+  t.same(told, []);
+  await clock.pass(5_000);
+  await stream(address, connector);
+  t.match(told, [/does not speak TLS/]);
 });
 
 t.test('a client with TLS is told that an address has none', async (t) => {

@@ -1,3 +1,4 @@
+import { settlingMs } from '../../base/timing.js';
 import { type LinkReport, LinkSymptom } from '../../gen/keychaindb/v1/coordinator.js';
 import { holdsPlace, isShort } from '../../model/view.js';
 import type { Participant } from './participants.js';
@@ -16,11 +17,11 @@ interface Finding extends LinkReport {
 const mtu = 'compare the MTU of the interfaces, tunnels and switches between them';
 
 const symptoms: Partial<
-  Record<LinkSymptom, (a: string, b: string) => readonly [what: string, check: string]>
+  Record<LinkSymptom, (a: string, b: string, how: string) => readonly [what: string, check: string]>
 > = {
-  [LinkSymptom.SILENT]: (a, b) => [
-    `the link from ${a} to ${b} is silent`,
-    'check the routes and firewalls between them, in both directions',
+  [LinkSymptom.SILENT]: (a, b, how) => [
+    `${a} cannot reach ${b} ${how}`,
+    'check the names, routes and firewalls between them, in both directions',
   ],
   [LinkSymptom.LOSES_LARGE_OUT]: (a, b) => [`the link from ${a} to ${b} loses large messages`, mtu],
   [LinkSymptom.LOSES_LARGE_IN]: (a, b) => [`the link from ${b} to ${a} loses large messages`, mtu],
@@ -39,8 +40,9 @@ export function linkProblem(participant: Participant, situation: Situation): Pro
   const { member } = participant;
   const { id } = member;
   const findings = findingsOf(participant, situation);
-  const texts = findings.flatMap(({ by, peer, symptom }) => {
-    const text = symptoms[symptom]?.(by, peer);
+  const texts = findings.flatMap(({ by, peer, symptom, failure }) => {
+    const { address } = situation.participants.find((p) => p.member.id === peer)?.member ?? {};
+    const text = symptoms[symptom]?.(by, peer, `at ${address}${failure ? ` (${failure})` : ''}`);
     return text === undefined ? [] : [text];
   });
   const isOut = !holdsPlace(member) && !member.spare;
@@ -49,6 +51,16 @@ export function linkProblem(participant: Participant, situation: Situation): Pro
       ...texts.map(([what]) => what),
       ...(isOut ? [`${id} stays out of the chain`] : []),
     ];
+    // The node reaches the members, and they have missed it only since it came back: it may have a new IP address.
+    const isNew = ({ by, symptom, symptomMs }: Finding): boolean =>
+      by !== id && symptom === LinkSymptom.SILENT && symptomMs < settlingMs;
+    if (participant.heard !== undefined && findings.every(isNew))
+      return transient(
+        'link-bad',
+        id,
+        message.join('; '),
+        'wait: its name may be stale for a minute',
+      );
     const checks = new Set(texts.map(([, check]) => check));
     return persistent(
       'link-bad',
@@ -68,19 +80,22 @@ function findingsOf(
   { participants }: Situation,
 ): readonly Finding[] {
   const serving = participants.filter((p) => holdsPlace(p.member) && p.heard && !p.isDown);
-  if (heard !== undefined) {
-    const links = heard.vitals?.links?.peers ?? [];
-    return links
-      .filter(({ peer }) => serving.some((p) => p.member.id === peer))
-      .map((link) => ({ ...link, by: member.id }));
-  }
-  // The coordinator that answers does not hear the node. If a member does, the node is cut off, and not down.
   const probers = serving.flatMap((p) => (p.heard?.vitals?.links === undefined ? [] : p.heard));
   const findings = probers.flatMap(({ id: by, vitals }) =>
     (vitals?.links?.peers ?? []).flatMap((link) =>
       link.peer === member.id ? { ...link, by } : [],
     ),
   );
+  if (heard !== undefined) {
+    const own = (heard.vitals?.links?.peers ?? [])
+      .filter(({ peer }) => serving.some((p) => p.member.id === peer))
+      .map((link) => ({ ...link, by: member.id }));
+    // A member that can't dial the node keeps it out (N2). Any other fault of a link shows at both ends.
+    const isUndialed = ({ by, symptom }: Finding): boolean =>
+      symptom === LinkSymptom.SILENT && !own.some((it) => it.peer === by && it.symptom === symptom);
+    return [...own, ...(holdsPlace(member) ? [] : findings.filter(isUndialed))];
+  }
+  // The coordinator that answers does not hear the node. If a member does, the node is cut off, and not down.
   const isReached = findings.length < probers.length;
   return findings.filter(({ symptom, symptomMs }) =>
     symptom === LinkSymptom.SILENT

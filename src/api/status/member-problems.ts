@@ -34,7 +34,7 @@ export function memberProblems(participant: Participant, situation: Situation): 
   const ofNode = nodeProblem(participant, situation);
   const ofCoordinator = coordinator && coordinatorProblem(coordinator, member.id, situation);
   // A server that nobody reaches also waits to join, and would wait for ever.
-  const isCause = ofNode?.passing === true && ofCoordinator?.passing === false;
+  const isCause = ofNode?.passing && ofNode.kind !== 'link-bad' && ofCoordinator?.passing === false;
   const first = isCause ? ofCoordinator : (ofNode ?? ofCoordinator);
   const damage = heard?.damage ? damageProblem(participant, heard, situation) : undefined;
   return [first, damage].filter((problem) => problem !== undefined);
@@ -45,7 +45,7 @@ function nodeProblem(participant: Participant, situation: Situation): Problem | 
   const { id, state, drained, note } = member;
   if (state === MemberState.LASTSRV) return lastServingProblem(participant, situation);
   const link = drained ? undefined : linkProblem(participant, situation);
-  if (link?.passing === false) return link;
+  if (link?.kind === 'link-bad') return link;
   // A node with a hung disk can't store its eviction, and so counts as offline although its server runs.
   const slow = situation.chain.nodes.find((node) => node.id === id)?.slow;
   const runs = !isDown || coordinator?.answered === true;

@@ -1,14 +1,16 @@
 import { AwakeClock } from '../../base/awake-clock.js';
 import { noBytes } from '../../base/bytes.js';
 import type { Clock } from '../../base/clock.js';
+import { plain } from '../../base/terminal-text.js';
 import type { ProbeRequest, ProbeResponse } from '../../gen/keychaindb/v1/chain.js';
 import {
   type LinkReports,
+  LinkSymptom,
   type Member,
   MemberState,
   type View,
 } from '../../gen/keychaindb/v1/coordinator.js';
-import { everyoneIn, fedOf, isServing, nameKey, servesIn } from '../../model/view.js';
+import { everyoneIn, fedOf, isFed, isServing, nameKey, servesIn } from '../../model/view.js';
 import type { Acceptor, Channel, Dialer } from '../../rpc/streams/channel.js';
 import { LinkHealth } from '../protocol/link-health.js';
 import type { NodeState } from '../protocol/state.js';
@@ -17,6 +19,8 @@ import type { NodeState } from '../protocol/state.js';
 const padding = new Uint8Array(9_100);
 /** From this record level on, every node answers probes: 0.4.0 and older do not. */
 const levelOfProbes = 3;
+/** Characters of a failure that a heartbeat carries. */
+const failureMax = 200;
 
 /** Outlasts the incarnations of a node, because a bad link ends one. */
 export interface LinkMemory {
@@ -38,11 +42,13 @@ interface Link {
   peer: Member;
   readonly health: LinkHealth;
   channel: Channel<ProbeRequest> | undefined;
+  /** Why the last stream has ended. */
+  failure?: string;
 }
 
 /**
- * Sends and answers the probes of `link-health.ts`. Every node probes the serving members. These also probe the full members outside
- * the chain, so that `status` can tell a cut link from a dead server.
+ * Sends and answers the probes of `link-health.ts`. Every node probes the serving members. These also probe the nodes that may join
+ * next, which they must be able to dial (N2). So `status` can tell a cut link from a dead server, too.
  */
 export class LinkProbes {
   readonly #parts: ProbeParts;
@@ -78,8 +84,11 @@ export class LinkProbes {
     this.#followView();
     if (this.#view === undefined) return undefined;
     const now = this.#awake.monotonic();
-    const links = [...this.#links.values()];
-    return { peers: links.flatMap(({ peer, health }) => health.report(peer.id, now) ?? []) };
+    const peers = [...this.#links.values()].flatMap(({ peer, health, failure }) => {
+      const report = health.report(peer.id, now);
+      return report?.symptom === LinkSymptom.SILENT ? { ...report, failure } : (report ?? []);
+    });
+    return { peers };
   }
 
   close(): void {
@@ -91,8 +100,9 @@ export class LinkProbes {
     const { seen, self, timing } = state;
     if (seen === this.#view || seen === undefined || seen.records < levelOfProbes) return;
     this.#view = seen;
+    const mayJoin = (m: Member): boolean => isFed(m) || !(m.spare || m.drained);
     const isProbed = (m: Member): boolean =>
-      m.id !== self.id && (isServing(m) || (servesIn(seen, self) && !m.spare && !m.drained));
+      m.id !== self.id && (isServing(m) || (servesIn(seen, self) && mayJoin(m)));
     const peers = new Map(
       everyoneIn(seen)
         .filter(isProbed)
@@ -150,8 +160,8 @@ export class LinkProbes {
         );
         this.#send(link, now);
       },
-      closed: () => {
-        if (link.channel?.isClosed) hangUp(link, 'closed by the peer');
+      closed: (reason) => {
+        if (link.channel?.isClosed) hangUp(link, reason);
       },
     });
     return channel;
@@ -169,6 +179,7 @@ function sharesCatchUp({ seen, self, up, replica, spares }: NodeState, peer: Mem
 function hangUp(link: Link, why: string): void {
   const { channel } = link;
   link.channel = undefined;
+  link.failure = plain(why).slice(0, failureMax).toWellFormed();
   link.health.streamClosed();
   channel?.close(why);
 }

@@ -72,10 +72,16 @@ async function dropBlank(dir: string): Promise<void> {
   }
 }
 
-/** New data directories are private. One that exists keeps its mode: a group may need it, such as that of a backup agent. */
+const setGroupId = 0o2000;
+
+/**
+ * New data directories are private. One that exists keeps its mode: a group may need it, such as that of a backup agent. A directory with
+ * the set-group-ID bit is shared on purpose, as by the `fsGroup` of Kubernetes, and the stores in it are private all the same.
+ */
 export async function warnIfReadable(dir: string, log: Logger): Promise<void> {
-  const mode = ((await stat(dir).catch(() => undefined))?.mode ?? 0) & 0o777;
-  if ((mode & 0o055) === 0) return;
+  const { mode: bits = 0 } = (await stat(dir).catch(() => undefined)) ?? {};
+  const mode = bits & 0o777;
+  if ((mode & 0o055) === 0 || (bits & setGroupId) !== 0) return;
   log.warn(
     { dir },
     `other users of this machine can read the data directory ${dir} (mode ${mode.toString(8)}): make it private with chmod 700`,

@@ -4,8 +4,8 @@ import { type Member, MemberState } from '../../gen/keychaindb/v1/coordinator.js
 import { isEligible, isFed, isShort, levelOfFollowers, mayReinstate } from '../../model/view.js';
 import { isUnreadable } from './evidence.js';
 import type { Facts } from './facts.js';
-import { isBroken, linksTo } from './links.js';
-import { wantedSpares } from './standby.js';
+import { hasFailed, isBroken, linksTo } from './links.js';
+import { lengthOf, wantedSpares } from './standby.js';
 import { isOfLineage, lacksRoom, readsRecords } from './stores.js';
 
 /*
@@ -43,6 +43,7 @@ const rules = {
     lacksRoom(state, node, view) && 'its disk is short of space',
   backoff: whyHeldBack,
   'unproved-link': whyUnproved,
+  unreachable: whyUnreachable,
   behind: (node, facts) =>
     !facts.isCurrent(node) && `it lacks ${facts.lagOf(node)} entries, and catches up first`,
 } satisfies Record<string, Rule>;
@@ -122,7 +123,7 @@ function isWanted(spare: Member, facts: Facts): boolean {
 function sparesWanted(facts: Facts, nodes = waitingNodes(facts)): readonly Member[] {
   return wantedSpares(
     facts.serving.filter((m) => !isUnreadable(facts.beatOf(m))),
-    facts.view.length,
+    lengthOf(facts.view),
     nodes.filter(({ spare }) => spare),
     {
       isCurrent: (m) => facts.isCurrent(m),
@@ -153,4 +154,18 @@ function whyUnproved(node: Member, facts: Facts): string {
   );
   if (unproved.length === 0) return '';
   return `it has yet to prove its link to ${unproved.map(({ peer }) => peer).join(' and ')}`;
+}
+
+/** N2: each member asks a JOINING node for its promise, on a stream that the member dials. Until it gets one, no write is committed. */
+function whyUnreachable(node: Member, { view, serving, beatOf }: Facts): string {
+  const lacksDial = (member: Member): boolean => {
+    const beat = beatOf(member);
+    if (beat?.vitals?.links === undefined) return false;
+    // A member reports only on the incarnations that it has seen. The node's own probes decide whether a link owes a proof.
+    const isUnknown = beat.seenEpoch !== view.epoch;
+    return isUnknown || linksTo([node], beat).some((link) => isBroken(link) || !hasFailed(link));
+  };
+  const ids = isShort(view) ? [] : serving.filter(lacksDial).map(({ id }) => id);
+  const have = ids.length === 1 ? 'has' : 'have';
+  return ids.length === 0 ? '' : `${ids.join(' and ')} ${have} not reached it at ${node.address}`;
 }

@@ -55,6 +55,8 @@ export interface Identity {
   /** The `--id` of a coordinator whose damaged store was replaced. The group may have given it another id. */
   readonly startedAs?: string;
   readonly contact?: Contact;
+  /** By name, the IP address at which a peer has answered last (N6). */
+  readonly addresses?: Readonly<Record<string, string>>;
   readonly founding?: Founding;
   /** Hex of a `Succession`: the server has left its cluster, and its stores have yet to follow (R36). */
   readonly succession?: string | undefined;
@@ -211,6 +213,14 @@ export class DataFolder {
 
   storeContact(contact: Contact): Promise<void> {
     return this.#write({ contact });
+  }
+
+  get addresses(): NonNullable<Identity['addresses']> {
+    return this.#identity.addresses ?? {};
+  }
+
+  storeAddresses(addresses: NonNullable<Identity['addresses']>): Promise<void> {
+    return this.#write({ addresses });
   }
 
   get succession(): Uint8Array | undefined {

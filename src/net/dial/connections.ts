@@ -1,7 +1,10 @@
+import type { ChannelOptions } from '@grpc/grpc-js';
+import type { Resolve } from '../../rpc/address-book.js';
 import type { Handshake } from '../../rpc/handshake.js';
 import type { Channel } from '../../rpc/streams/channel.js';
 import type { SecureConnector } from '../tls/secure-connector.js';
 import { peerTarget } from './grpc-resolver.js';
+import { presentAddresses } from './shared-lookup.js';
 
 /**
  * The connections of the streams of one process. Every stream has its own:
@@ -32,10 +35,16 @@ export class Connections {
     return this.#dialed.get(address) ?? address;
   }
 
-  /** The same for grpc-js. A client leaves names to the resolver of grpc-js. */
-  targetFor(address: string): string {
+  /** The IP addresses at which to dial a name. */
+  readonly resolve: Resolve = (name) =>
+    this.handshake?.peers.lookup(name, presentAddresses) ?? presentAddresses(name);
+
+  /** How grpc-js reaches an address. A client leaves names to the resolver of grpc-js. */
+  targetFor(address: string): { readonly target: string; readonly options: ChannelOptions } {
     const dialed = this.dialedFor(address);
-    return this.handshake === undefined ? dialed : peerTarget(dialed);
+    return this.handshake === undefined
+      ? { target: dialed, options: {} }
+      : peerTarget(dialed, this.resolve);
   }
 
   get isClosed(): boolean {

@@ -5,6 +5,7 @@ import { KeychainError } from '../../base/errors.js';
 import { type StreamClosing, StreamOpened, StreamOpening } from '../../gen/keychaindb/v1/stream.js';
 import { fromAnswerer, wrongAnswerer } from '../../rpc/access.js';
 import type { Peer } from '../../rpc/identity.js';
+import { TransportError } from '../../rpc/network.js';
 import { connectMs, type Dialer } from '../../rpc/streams/channel.js';
 import { fromOperationError } from '../../rpc/streams/operation-error.js';
 import { type MessageStream, StreamChannel } from '../../rpc/streams/stream-channel.js';
@@ -21,7 +22,7 @@ import { connected } from '../socket/sockets.js';
 import { peerOf } from '../tls/peer.js';
 import type { Connections } from './connections.js';
 import { dialGrpc } from './legacy.js';
-import { peerLookup } from './shared-lookup.js';
+import { lookupBy } from './shared-lookup.js';
 
 /** A process dials only its few peers, so it can take the length of their blocks and chunks on trust. */
 const trustedFrameBytes = 2 << 20;
@@ -60,6 +61,8 @@ class Dialing<Out, In> implements FrameHandler, MessageStream<Out> {
   readonly #forget: () => void;
   /** While TCP connects. */
   #connecting: Socket | undefined;
+  /** The IP address that has taken the connection. */
+  #ip: string | undefined;
   #opening: { readonly connection: FrameConnection; readonly peer: Peer } | undefined;
   #stream: FramedStream<Out, In> | undefined;
 
@@ -90,9 +93,10 @@ class Dialing<Out, In> implements FrameHandler, MessageStream<Out> {
     if (channel.isClosed) return;
     const { connector, handshake } = connections;
     const dialed = connections.dialedFor(address);
-    this.#connecting = connect({ ...addressOf(dialed), lookup: peerLookup });
+    this.#connecting = connect({ ...addressOf(dialed), lookup: lookupBy(connections.resolve) });
     const plain = await connected(this.#connecting);
     this.#connecting = undefined;
+    this.#ip = plain.remoteAddress;
     const socket = connector === undefined ? plain : await connector.secure(plain, dialed);
     const peer = peerOf(socket);
     const stranger = wrongAnswerer(peer, method.path);
@@ -124,7 +128,7 @@ class Dialing<Out, In> implements FrameHandler, MessageStream<Out> {
     clearTimeout(this.#timer);
     const { address, connections, channel } = this.#options;
     const error = closing.error && fromOperationError(closing.error);
-    if (error !== undefined) connections.handshake?.refusedBy(error, address);
+    if (error !== undefined) connections.handshake?.refusedBy(error, address, this.#ip);
     channel.ended(error?.message ?? closing.reason);
   }
 
@@ -142,9 +146,9 @@ class Dialing<Out, In> implements FrameHandler, MessageStream<Out> {
       channel.close('the other process did not answer the opening of the stream');
       return;
     }
-    const refusal = connections.handshake?.heard(saidIn(opened.process), address);
+    const refusal = connections.handshake?.heard(saidIn(opened.process), address, this.#ip);
     if (refusal !== undefined) {
-      channel.close(refusal.message);
+      channel.close(refusal instanceof TransportError ? refusal.why : refusal.message);
       return;
     }
     this.#stream = new FramedStream(this.#opening.connection, {

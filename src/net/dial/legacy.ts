@@ -28,8 +28,8 @@ export function dialGrpc<Out, In>(connections: Connections, method: MethodDefini
       channel = new StreamChannel<Out, In>(),
     ): Channel<Out> {
       const { handshake, connector } = connections;
-      const target = connections.targetFor(address);
-      const client = new Client(target, credentialsOf(connector), streamOptions);
+      const { target, options } = connections.targetFor(address);
+      const client = new Client(target, credentialsOf(connector), { ...streamOptions, ...options });
       const { call } = openGrpc(client, method, handler, channel, metadataOf(handshake?.headers));
       const forget = connections.hold(channel);
       // Metadata comes before the first message.

@@ -2,9 +2,10 @@ import { isIP } from 'node:net';
 import { Client, connectivityState, type Metadata, type ServiceError } from '@grpc/grpc-js';
 import { addressOf } from '../../base/address.js';
 import type { KeychainError } from '../../base/errors.js';
-import type { Handshake } from '../../rpc/handshake.js';
+import { type Handshake, versionHeader } from '../../rpc/handshake.js';
 import type { Definition } from '../../rpc/method.js';
 import { type CallOptions, type Network, TransportError } from '../../rpc/network.js';
+import { ruleFor } from '../../rpc/rules.js';
 import { connectMs, type Dialer } from '../../rpc/streams/channel.js';
 import { credentialsOf } from '../tls/grpc-credentials.js';
 import type { SecureConnector } from '../tls/secure-connector.js';
@@ -19,7 +20,6 @@ import {
   newConnection,
 } from './grpc-call.js';
 import { tcpProber } from './probe.js';
-import { peerAddresses } from './shared-lookup.js';
 
 /** The connection for the unary calls to one address. */
 interface Kept {
@@ -56,11 +56,16 @@ export class SocketNetwork implements Network {
     const { handshake } = this.streams;
     const metadata = metadataOf({ ...headers, ...handshake?.headers });
     return new Promise((resolve, reject) => {
-      // A process of another major version refuses this one too, so it has applied nothing.
-      let otherVersion: KeychainError | undefined;
+      let answered: Metadata | undefined;
       const done = (error: ServiceError | null, response?: Response): void => {
-        if (error === null && otherVersion === undefined) resolve(response as Response);
-        else reject(otherVersion ?? this.#failure(address, kept, error as ServiceError));
+        // The error of a process may come without headers, and then carries their fields itself.
+        const headers = error?.metadata?.get(versionHeader).length ? error.metadata : answered;
+        const refusal = headers && this.#refusalOf(address, kept, headers);
+        // Such an answer does not say who gave it, so the connection may have gone astray.
+        if (ruleFor(path)?.crossesClusters) this.#drop(address, kept);
+        if (refusal !== undefined) reject(refusal);
+        else if (error === null) resolve(response as Response);
+        else reject(this.#failure(address, kept, error));
       };
       kept.client
         .makeUnaryRequest(
@@ -72,8 +77,8 @@ export class SocketNetwork implements Network {
           { deadline },
           done,
         )
-        .on('metadata', (answered: Metadata) => {
-          otherVersion = handshake?.meet(headersIn(answered), address);
+        .on('metadata', (headers: Metadata) => {
+          answered = headers;
         });
     });
   }
@@ -89,14 +94,16 @@ export class SocketNetwork implements Network {
     const dialed = this.streams.dialedFor(address);
     // grpc-js would not tell that the name is the cause.
     const isNew = handshake !== undefined && !this.#kept.has(address);
-    if (isNew && isIP(addressOf(dialed).host) === 0 && !(await resolves(dialed, deadline)))
+    if (isNew && isIP(addressOf(dialed).host) === 0 && !(await this.#resolves(dialed, deadline)))
       throw new TransportError(address, 'its name does not resolve', false);
     if (this.streams.isClosed)
       throw new TransportError(address, 'this process is shutting down', false);
+    const { target, options } = this.streams.targetFor(address);
     const kept = this.#kept.get(address) ?? {
-      client: new Client(this.streams.targetFor(address), credentialsOf(connector), {
+      client: new Client(target, credentialsOf(connector), {
         ...clientOptions,
         ...newConnection,
+        ...options,
       }),
       connectingSince: undefined,
     };
@@ -114,10 +121,30 @@ export class SocketNetwork implements Network {
     throw connector?.troubleAt(dialed) ?? new TransportError(address, 'no connection', false);
   }
 
+  #resolves(address: string, deadline: Date): Promise<boolean> {
+    return new Promise((resolve) => {
+      const timer = setTimeout(() => resolve(false), deadline.getTime() - Date.now());
+      void this.streams
+        .resolve(addressOf(address).host)
+        .then(
+          () => resolve(true),
+          () => resolve(false),
+        )
+        .finally(() => clearTimeout(timer));
+    });
+  }
+
+  /** Why the answer of this process does not count. The next call then looks the name up again. */
+  #refusalOf(address: string, kept: Kept, headers: Metadata): KeychainError | undefined {
+    const refusal = this.streams.handshake?.meet(headersIn(headers), address);
+    if (refusal !== undefined) this.#drop(address, kept);
+    return refusal;
+  }
+
   #failure(address: string, kept: Kept, error: ServiceError): KeychainError {
     const failure = failureOf(error);
     if (failure.type === 'refused') {
-      this.streams.handshake?.refusedBy(failure.error, address);
+      if (this.streams.handshake?.refusedBy(failure.error, address)) this.#drop(address, kept);
       return failure.error;
     }
     // The connection may be open and dead.
@@ -131,16 +158,4 @@ export class SocketNetwork implements Network {
     this.#kept.delete(address);
     kept.client.close();
   }
-}
-
-function resolves(address: string, deadline: Date): Promise<boolean> {
-  return new Promise((resolve) => {
-    const timer = setTimeout(() => resolve(false), deadline.getTime() - Date.now());
-    void peerAddresses(addressOf(address).host)
-      .then(
-        () => resolve(true),
-        () => resolve(false),
-      )
-      .finally(() => clearTimeout(timer));
-  });
 }

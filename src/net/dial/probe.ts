@@ -2,9 +2,9 @@ import { connect, type Socket } from 'node:net';
 import { addressOf } from '../../base/address.js';
 import type { Prober } from '../../rpc/streams/probe.js';
 import { connected } from '../socket/sockets.js';
-import { presentLookup } from './shared-lookup.js';
+import { lookupBy, presentAddresses } from './shared-lookup.js';
 
-/** Opens a TCP connection, and closes it at once. */
+/** Opens a TCP connection, and closes it at once. It uses no old answer: a refusal at an address that the peer has left would count as its death. */
 export const tcpProber: Prober = {
   async probe(address, timeoutMs) {
     let socket: Socket | undefined;
@@ -13,7 +13,7 @@ export const tcpProber: Prober = {
     const timer = setTimeout(() => setImmediate(giveUp), timeoutMs);
     try {
       // Node throws for an impossible port.
-      socket = connect({ ...addressOf(address), lookup: presentLookup });
+      socket = connect({ ...addressOf(address), lookup: lookupBy(presentAddresses) });
       await connected(socket);
       return 'accepted';
     } catch (error) {

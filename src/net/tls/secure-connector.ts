@@ -4,6 +4,7 @@ import { connect as connectTcp, isIP, type Socket } from 'node:net';
 import { checkServerIdentity, connect as connectTls, type TLSSocket } from 'node:tls';
 import { fileURLToPath } from 'node:url';
 import { addressOf } from '../../base/address.js';
+import { type Clock, systemClock } from '../../base/clock.js';
 import { badRequest, KeychainError } from '../../base/errors.js';
 import type { Peer } from '../../rpc/identity.js';
 import { connected } from '../socket/sockets.js';
@@ -12,6 +13,16 @@ import { peerOf, whyUntrusted } from './peer.js';
 
 /** Milliseconds that the other end may take to shake hands. */
 const handshakeMs = 10_000;
+/** A process that stops ends its handshakes without a word. That is reported only if it goes on for so many milliseconds. */
+const hangUpMs = 5_000;
+
+interface Trouble {
+  readonly error: KeychainError;
+  /** Monotonic milliseconds of the first failure in a row. */
+  readonly since: number;
+  /** The message that `troubled` got last. */
+  readonly reported: string | undefined;
+}
 
 export interface SecureConnectorOptions {
   readonly certificates: Certificates;
@@ -26,6 +37,7 @@ export interface SecureConnectorOptions {
   readonly looks?: boolean;
   /** Called when an address can't be trusted, and again only if the reason changes. */
   readonly troubled?: (trouble: KeychainError) => void;
+  readonly clock?: Pick<Clock, 'monotonic'>;
 }
 
 /** For a client. Throws BAD_REQUEST if a file is no good. */
@@ -60,7 +72,7 @@ function pemOrPath(given: unknown, field: string): string | undefined {
 export class SecureConnector {
   readonly #options: SecureConnectorOptions;
   /** Why the last connection to an address failed, if it did. */
-  readonly #troubles = new Map<string, KeychainError>();
+  readonly #troubles = new Map<string, Trouble>();
 
   constructor(options: SecureConnectorOptions) {
     this.#options = options;
@@ -68,7 +80,7 @@ export class SecureConnector {
 
   /** Why the last connection to this address was not secure. @param address host:port */
   troubleAt(address: string): KeychainError | undefined {
-    return this.#troubles.get(address);
+    return this.#troubles.get(address)?.error;
   }
 
   /** Rejects with TLS_FAILED if the other end is not trusted. @param address host:port */
@@ -102,12 +114,20 @@ export class SecureConnector {
       if (this.#options.triesPlain === true && !(error instanceof KeychainError)) {
         return connected(connectTcp({ host, port }));
       }
-      const trouble = error instanceof KeychainError ? error : noTls(address, error);
-      const isNew = this.#troubles.get(address)?.message !== trouble.message;
-      this.#troubles.set(address, trouble);
-      if (isNew) this.#options.troubled?.(trouble);
-      throw trouble;
+      throw this.#noteTrouble(address, error);
     }
+  }
+
+  #noteTrouble(address: string, thrown: unknown): KeychainError {
+    const error = thrown instanceof KeychainError ? thrown : noTls(address, thrown);
+    const now = (this.#options.clock ?? systemClock).monotonic();
+    const { since = now, reported } = this.#troubles.get(address) ?? {};
+    const isOfTls =
+      thrown === error || /^ERR_(SSL|TLS)/.test(`${(thrown as NodeJS.ErrnoException).code}`);
+    const isDue = (isOfTls || now - since >= hangUpMs) && reported !== error.message;
+    this.#troubles.set(address, { error, since, reported: isDue ? error.message : reported });
+    if (isDue) this.#options.troubled?.(error);
+    return error;
   }
 
   /** Rejects with a KeychainError if the certificate is no good, with another error if there was no handshake. */

@@ -3,6 +3,7 @@ import { KeychainError } from '../../base/errors.js';
 import { commandLine } from '../../base/shell-command.js';
 import { Succession } from '../../gen/keychaindb/v1/recovery.js';
 import type { DataFolder } from '../../log/directory/data-folder.js';
+import { everyoneIn } from '../../model/view.js';
 import { isBlank } from '../../raft/durable-record.js';
 import type { RaftOptions } from '../../raft/runtime.js';
 import type { FreshCoordinator } from '../admission.js';
@@ -55,7 +56,10 @@ export interface Plan extends Membership, Pick<Found, 'node' | 'nodeDamage' | 's
 
 /** Brings the data directory into a state from which the roles can start. Waits for other servers if it needs them. */
 export async function bootstrap(own: Starting, found: Found): Promise<Plan> {
-  const { node, nodeDamage, stored } = found;
+  const { node, nodeDamage, stored, vote } = found;
+  const { peers } = own.host.handshake;
+  peers.restore((node ?? ('folder' in vote ? vote.folder : undefined))?.addresses ?? {});
+  if (stored?.view !== undefined) peers.expect(everyoneIn(stored.view));
   const hasMoved = own.isServer && (await moveToOtherCluster(own, found));
   const membership = hasMoved ? 'changed' : await membershipOf(own, found);
   if (membership !== 'changed') return { ...membership, node, nodeDamage, stored };

@@ -6,6 +6,7 @@ import type { ClusterVerbs } from '../../rpc/retry/cluster-verbs.js';
 import { askAll } from '../ask-all.js';
 import { type Host, verbsOf } from '../host.js';
 import { checkReachable } from '../reachable.js';
+import { WaitReason } from '../waiting.js';
 import type { Starting } from './inspect.js';
 import { type ClusterFacts, type JoiningStep, joiningStep, type Order } from './joining.js';
 import { joinerOf, perform } from './joining-server.js';
@@ -37,13 +38,14 @@ export async function joinAsOrdered(
   hasData: boolean,
 ): Promise<Joined> {
   const { id, address, named, replaces, host } = own;
-  const { clock, handshake, life$ } = host;
+  const { clock, handshake } = host;
   if (replaces !== undefined && named.every((each) => each === address)) {
     const message = `--replace needs a running server to ask, and no other one is named: start ${id} with --join and the other servers, without --initial-cluster`;
     throw new KeychainError('BAD_REQUEST', message);
   }
   const admin = verbsOf(addresses, host);
   const join = new OrderedJoin(own, { replaces, hasData });
+  const reason = new WaitReason(id, host);
   for (; ; await pause(clock, pauseMs)) {
     try {
       if (handshake.cluster.hex === '') handshake.cluster.adopt(await clusterAt(addresses, host));
@@ -59,7 +61,7 @@ export async function joinAsOrdered(
       const error = KeychainError.from(thrown);
       if (!isUnanswered(error) && !['MEMBER_BEHIND', 'STALE_EPOCH'].includes(error.reason))
         throw error;
-      life$.next({ type: 'Waiting', why: `not admitted yet: ${error.message}` });
+      reason.set(`not admitted yet: ${error.message}`);
     }
   }
 }

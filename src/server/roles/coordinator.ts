@@ -39,9 +39,10 @@ import type { ServerConfig } from '../config.js';
 import type { Host } from '../host.js';
 import { verbsOf } from '../host.js';
 import { probeMethod } from '../reachable.js';
-import { adoptStored } from '../stored-cluster.js';
+import { adoptStored, keepAddresses } from '../stored-cluster.js';
 import type { StoreKeeper } from '../stores/keeper.js';
 import { type VoteStore, watchCoordinatorStore } from '../stores/vote-store.js';
+import { WaitReason } from '../waiting.js';
 import { recentMethod, recordChanges } from './recent.js';
 
 /** A removed coordinator exits after this time: the request for its removal may have come through it, and waits for the answer. */
@@ -120,6 +121,7 @@ export class CoordinatorRole {
       recordChanges(registry.recent, { raft, coordinator }, clock),
       auditMembers(raft, registry, telemetry.audit),
       watchCoordinatorStore(folder, raft, keeper, host),
+      ...(config.node === undefined ? [keepAddresses(folder, host)] : []),
       host.directories.watch(dataDir, () => {
         const message = `the files of ${id} in ${dataDir} are deleted, or their disk is gone: it votes on until it ends, and can't start again. Replace it while it runs: start another one under a new --id with --join, then ${commandLine(['cluster', 'remove'], [id])}`;
         log.error({ reason: 'CORRUPT' }, message);
@@ -261,6 +263,7 @@ async function joinGroup(
   const { id, address } = own;
   const { clock } = host;
   const verbs = verbsOf(addresses, host);
+  const reason = new WaitReason(id, host);
   const isMember = ({ members }: RaftGroup): boolean => members.some((m) => m.id === id);
   for (let waits = 0; !isMember(raft.appliedEntry.group); waits += 1) {
     // The log names this coordinator as a member, but that entry may still be cut: the next leader soon decides.
@@ -277,7 +280,7 @@ async function joinGroup(
       // A voter with a new address: the leader learns the address when this voter stands for election.
       const isIn = isVoter(raft.status.group, id) && error.reason !== 'MEMBER_REMOVED';
       if (!isUnanswered(error) && !isIn && error.reason !== 'MEMBER_BEHIND') throw error;
-      host.life$.next({ type: 'Waiting', why: `not admitted yet: ${error.message}` });
+      reason.set(`not admitted yet: ${error.message}`);
       await pause(clock, joinPauseMs);
     }
   }

@@ -37,7 +37,7 @@ import type { Span } from '../../telemetry/span.js';
 import { describeEviction } from '../../telemetry/view-spans.js';
 import type { NodeConfig, ServerConfig } from '../config.js';
 import { type Host, verbsOf } from '../host.js';
-import { type AcceptsCluster, ownCoordinators } from '../stored-cluster.js';
+import { type AcceptsCluster, keepAddresses, ownCoordinators } from '../stored-cluster.js';
 import type { StoreKeeper } from '../stores/keeper.js';
 import { NodeStore } from '../stores/node-store.js';
 import type { UpkeepStep } from '../stores/policy.js';
@@ -255,6 +255,7 @@ export class NodeRole {
     const following = handle
       .eventsOf(...followedEvents)
       .subscribe((event) => this.#follow(event, state.self));
+    following.add(keepAddresses(folder, this.#host));
     following.add(
       handle.eventsOf('Committed', 'Activated').subscribe(() => {
         this.watermark$.next(
@@ -391,7 +392,9 @@ export class NodeRole {
 
   #viewSeen({ members, others, records }: View, { id, storeId }: NodeState['self']): void {
     const { folder } = this.#plan;
-    const known = [...members, ...others].filter((m) => m.id === id && m.incarnation > 0);
+    const nodes = [...members, ...others];
+    this.#host.handshake.peers.expect(nodes);
+    const known = nodes.filter((m) => m.id === id && m.incarnation > 0);
     if (
       folder.isNew &&
       !this.#isStoreMissed &&

@@ -31,7 +31,7 @@ import { CoordinatorService } from '../../gen/keychaindb/v1/coordinator.js';
 import { KVService, type Operation } from '../../gen/keychaindb/v1/kv.js';
 import { type DescribeResponse, ServerService } from '../../gen/keychaindb/v1/server.js';
 import { askedOf } from '../../model/operations/lookup.js';
-import { headOf, nodesOf } from '../../model/view.js';
+import { everyoneIn, headOf, nodesOf } from '../../model/view.js';
 import type { Listener } from '../../net/http/endpoint.js';
 import { firstFailure, type HealthCheck } from '../../net/http/health.js';
 import type { Route } from '../../net/http/route.js';
@@ -173,6 +173,7 @@ export class ProxyRole {
     });
     const { view$, logins } = this.proxy;
     view$.pipe(map(strictFlagsOf), startWith(plan.strictFlags)).subscribe(this.#learnStrictFlags);
+    view$.subscribe((view) => view && host.handshake.peers.expect(everyoneIn(view)));
     this.#watching = {
       view$,
       nodes: ownNodes(network.dialer(KVService.watch), host),

@@ -607,6 +607,8 @@ export interface LinkReport {
   readonly symptomMs: number;
   /** For how long it must still work before the node may join (N3). */
   readonly proofMs: number;
+  /** Of a silent link: why its last connection has ended, or was not made. */
+  readonly failure?: string | undefined;
 }
 
 export interface ArchiveVitals {
@@ -4483,7 +4485,7 @@ export const LinkReports: MessageFns<LinkReports> = {
 };
 
 function createBaseLinkReport(): LinkReport {
-  return { peer: "", symptom: 0, symptomMs: 0, proofMs: 0 };
+  return { peer: "", symptom: 0, symptomMs: 0, proofMs: 0, failure: undefined };
 }
 
 export const LinkReport: MessageFns<LinkReport> = {
@@ -4499,6 +4501,9 @@ export const LinkReport: MessageFns<LinkReport> = {
     }
     if (message.proofMs !== 0) {
       writer.uint32(32, message.proofMs);
+    }
+    if (message.failure !== undefined) {
+      writer.string(42, message.failure);
     }
     return writer;
   },
@@ -4546,6 +4551,14 @@ export const LinkReport: MessageFns<LinkReport> = {
             }
 
             message.proofMs = reader.uint32();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.failure = reader.string();
             continue;
           }
         }

@@ -1,0 +1,136 @@
+import { isIP } from 'node:net';
+import { addressOf } from '../base/address.js';
+import type { Cancel, Clock } from '../base/clock.js';
+
+/*
+ * N6: who a process expects at an address, and where it dials that address. Every stream and call of the process uses this one book.
+ *
+ * A name may be stale, and its old IP address may belong to another server by now. A connection that has gone astray works, so nothing
+ * else would ever end it. But an operator may also give a server an alias, or the address of another one. So an answer is wrong only if
+ * the address belongs to another id, and the answerer advertises another address.
+ *
+ * The name server may fail together with a peer, and under Kubernetes it needs the store. The survivors must then dial each other
+ * without it. An old IP address does no harm, because the answer is checked.
+ */
+
+/** The IP addresses of a name. Rejects if it has none. */
+export type Resolve = (name: string) => Promise<readonly string[]>;
+
+/** By name, the IP address at which its process has answered last. */
+export type WorkingAddresses = Readonly<Record<string, string>>;
+
+interface Listed {
+  readonly id: string;
+  /** host:port. */
+  readonly address: string;
+}
+
+/** What a process says of itself. Releases before 0.4.0 name no address. */
+export type Introduced = { readonly [Field in keyof Listed]: string | undefined };
+
+/** Milliseconds that a dial waits for a lookup, if an address of the name is known. */
+export const slowLookupMs = 200;
+/** Entries of each kind. Callers can name any address, and pods get ever new ones. */
+const entriesMax = 512;
+
+export class AddressBook {
+  readonly #clock: Pick<Clock, 'after'>;
+  #listed: readonly Listed[] = [];
+  /** By address, the id that has advertised it last. Views do not list separate coordinators. */
+  readonly #advertised = new Map<string, string>();
+  /** By name. */
+  readonly #working = new Map<string, string>();
+  readonly #answers = new Map<string, readonly string[]>();
+  readonly #lookups = new Map<string, ReturnType<Resolve>>();
+  readonly #whenChanged = new Set<() => void>();
+
+  constructor(clock: Pick<Clock, 'after'>) {
+    this.#clock = clock;
+  }
+
+  /** @param nodes of the newest view */
+  expect(nodes: readonly Listed[]): void {
+    this.#listed = nodes;
+  }
+
+  /** A process of this cluster has called or answered. */
+  met({ id, address }: Introduced): void {
+    if (id !== undefined && address !== undefined) putNewest(this.#advertised, address, id);
+  }
+
+  /** The id that a dial of this address is meant for, if the answerer is another process. */
+  meantInstead(dialed: string, { id, address }: Introduced): string | undefined {
+    if (id === undefined || address === dialed) return undefined;
+    const listed = this.#listed.flatMap((node) => (node.address === dialed ? node.id : []));
+    const owners = listed.concat(this.#advertised.get(dialed) ?? []);
+    return owners.includes(id) ? undefined : owners[0];
+  }
+
+  /** A connection to this host:port has reached the IP address `ip`. @param isMeant the right process has answered there */
+  dialed(address: string, ip: string, isMeant: boolean): void {
+    const name = addressOf(address).host;
+    if (isIP(name) !== 0 || isMeant === (this.#working.get(name) === ip)) return;
+    if (isMeant) putNewest(this.#working, name, ip);
+    else this.#working.delete(name);
+    for (const listener of this.#whenChanged) listener();
+  }
+
+  get working(): WorkingAddresses {
+    return Object.fromEntries(this.#working);
+  }
+
+  /** Takes the addresses of an earlier start, for the names that this start has not reached yet. */
+  restore(stored: WorkingAddresses): void {
+    for (const [name, ip] of Object.entries(stored))
+      if (!this.#working.has(name)) putNewest(this.#working, name, ip);
+  }
+
+  /** Calls the listener after each change of `working`. */
+  whenChanged(listener: () => void): Cancel {
+    this.#whenChanged.add(listener);
+    return () => void this.#whenChanged.delete(listener);
+  }
+
+  /**
+   * The IP addresses to try, in order. If the lookup fails or is slow, these are the one that has worked last, and then those of the
+   * last answer. A late answer counts as such, so a peer that moves is found even if every lookup is slow. Callers share a running
+   * lookup, and don't wait for one that is slow already.
+   */
+  lookup(name: string, resolve: Resolve): ReturnType<Resolve> {
+    const lookup = this.#lookups.get(name) ?? this.#begin(name, resolve);
+    this.#lookups.set(name, lookup);
+    return lookup;
+  }
+
+  #begin(name: string, resolve: Resolve): ReturnType<Resolve> {
+    const working = this.#working.get(name) ?? [];
+    const known = [...new Set([working, this.#answers.get(name) ?? []].flat())];
+    return new Promise((give, fail) => {
+      const cancel = known.length > 0 && this.#clock.after(slowLookupMs, () => give(known));
+      const end = (): void => {
+        if (cancel) cancel();
+        this.#lookups.delete(name);
+      };
+      resolve(name).then(
+        (found) => {
+          end();
+          putNewest(this.#answers, name, found);
+          give(found);
+        },
+        (error: unknown) => {
+          end();
+          if (known.length > 0) give(known);
+          else fail(error);
+        },
+      );
+    });
+  }
+}
+
+/** A full map forgets its oldest entry. */
+function putNewest<Value>(map: Map<string, Value>, key: string, value: Value): void {
+  map.delete(key);
+  map.set(key, value);
+  const [oldest] = map.keys();
+  if (oldest !== undefined && map.size > entriesMax) map.delete(oldest);
+}
