@@ -40,6 +40,14 @@ async function request(
   );
 }
 
+/** Of the servers that have started since the pod with this number. A busy machine makes requests slow, and delays heartbeats. */
+function warningsIn({ started }: Namespace, since = 0): readonly string[] {
+  const lines = started.slice(since).flatMap(({ log }) => log.split('\n'));
+  return lines.filter((line) => /"level":"(warn|error)"/.test(line) && !ofLoad.test(line));
+}
+
+const ofLoad = /was slow|a write failed|IncarnationEnded|without having left the chain/;
+
 async function install(t: Test, { kubelet }: Kubernetes, { store, shop }: Places): Promise<void> {
   await kubelet.addNode('n1', 'a');
   await kubelet.addNode('n2', 'b');
@@ -59,6 +67,7 @@ async function install(t: Test, { kubelet }: Kubernetes, { store, shop }: Places
   await shop.copyCertificate(store);
   await shop.startWriter('writer', endpoint);
   t.match(await request(shop, `${endpoint}/metrics`, '--include'), /CERTIFICATE_NEEDED/);
+  t.same(warningsIn(store), []);
   await store.shell("kubectl wait pdb/keychaindb --for 'jsonpath={.status.disruptionsAllowed}=1'");
 }
 
@@ -92,6 +101,14 @@ const secondDay: Steps = {
 
   'an upgrade renews the certificates without a restart': (t, places) =>
     renew(t, places, '.store.svc', () => places.store.upgrade('--set tls.days=800')),
+
+  async 'a rolling restart logs no warning'(t, { store }) {
+    const before = store.started.length;
+    await store.shell('kubectl rollout restart statefulset keychaindb');
+    await store.settled(3);
+    t.equal(store.started.length, before + 3);
+    t.same(warningsIn(store, before), []);
+  },
 
   async 'members and replicas are added without a restart'(t, { store, shop }) {
     const before = store.started.length;

@@ -12,6 +12,7 @@ import { runCommand } from '../support/short-rounds.js';
 const skip = needs('ip', 'tc', 'nft').skip || ((await Network.obstacle()) ?? false);
 /** With the seed 1 the servers stop one after the other. */
 const shutdown = ['loss-at-shutdown'];
+const names = ['swapped-addresses', 'absent-names', 'loss'];
 
 function runDay(
   faults: readonly string[],
@@ -23,7 +24,12 @@ function runDay(
 
 t.jobs = 2;
 
-for (const events of [shutdown, ['new-disks', 'loss-during-catch-up'], ['mtu@head', 'loss']]) {
+for (const events of [
+  shutdown,
+  ['new-disks', 'loss-during-catch-up'],
+  ['mtu@head', 'loss'],
+  names,
+]) {
   t.test(`three servers keep every write through ${events}`, { skip }, async (t) => {
     const { outcome, story } = await runDay(events);
     t.equal(outcome, 'ok', 'the others go on', { story });

@@ -1,10 +1,12 @@
 /* The same random days on real servers of KeychainDB and of etcd. It needs root: node dist/tools/lab/days.js --help */
+
 import { availableParallelism } from 'node:os';
 import { SeededRandom } from './base/seeded-random.js';
 import { daysOfAllLinkFaults, planBadLinks } from './runner/faults/bad-links.js';
 import { endings, events } from './runner/faults/days.js';
 import { forgetfulDisks } from './runner/faults/forgetful-disks.js';
 import { mistakes } from './runner/faults/mistakes.js';
+import { nameFaults } from './runner/faults/names.js';
 import { slowCopies } from './runner/faults/slow-copies.js';
 import { commandOf, count, type Flags, list, products } from './runner/flags.js';
 import type { Plan } from './runner/run/plan.js';
@@ -16,6 +18,7 @@ const flags = commandOf('days', 'Runs days of three random events and an ending.
   .option('--events <names>', 'in place of those that the seed draws; the same as --fault', list)
   .option('--mistakes', 'an operator errs once a day; only KeychainDB runs')
   .option('--membership', 'two events a day are forgetful disks, or changes during a slow copy')
+  .option('--names', 'two events a day are restarts under stale, slow or absent names')
   .option('--bad-links', 'the days have lasting faults of the network (nft)')
   .parse()
   .opts<
@@ -24,6 +27,7 @@ const flags = commandOf('days', 'Runs days of three random events and an ending.
       events?: string[];
       mistakes?: boolean;
       membership?: boolean;
+      names?: boolean;
       badLinks?: boolean;
     }
   >();
@@ -38,6 +42,7 @@ function drawDay(seed: number): { servers: number; events: readonly string[] } {
   const drawn = Array.from({ length: eventsOfDay }, () => random.pick(Object.keys(events)));
   const ofMembership = Object.keys({ ...forgetfulDisks, ...slowCopies });
   if (flags.membership) for (const at of [0, 1]) drawn[at] = random.pick(ofMembership);
+  if (flags.names) for (const at of [0, 1]) drawn[at] = random.pick(Object.keys(nameFaults));
   if (flags.mistakes) drawn[eventsOfDay - 1] = random.pick(Object.keys(mistakes));
   return { servers: seed % 3 === 0 ? 5 : 3, events: [...drawn, random.pick(Object.keys(endings))] };
 }
@@ -48,7 +53,7 @@ function planOf(seed: number): Plan {
     seed,
     cluster: {
       count: day.servers,
-      ...((flags.mistakes || flags.membership) && { product: 'keychaindb' }),
+      ...((flags.mistakes || flags.membership || flags.names) && { product: 'keychaindb' }),
     },
     faults: flags.events ?? flags.fault ?? day.events,
     settings: { healSeconds: flags.healSeconds ?? (flags.badLinks || flags.membership ? 120 : 60) },

@@ -4,6 +4,7 @@ import { SeededRandom } from '../../../tools/lab/base/seeded-random.js';
 import { Core } from '../../../tools/lab/sim/core.js';
 import { endure, positions } from '../../../tools/lab/sim/lasting-fault.js';
 import { linkFaultKinds } from '../../../tools/lab/sim/link-faults.js';
+import { endureNames, lastingNameFaults } from '../../../tools/lab/sim/name-faults.js';
 import { Script } from '../../../tools/lab/sim/script.js';
 
 const seed = Number(process.env['KEYCHAINDB_SEED'] ?? 1);
@@ -22,6 +23,20 @@ for (const kind of linkFaultKinds) {
     await Core.all(world).recover();
     t.equal(serving(), count);
   });
+}
+
+for (const kind of lastingNameFaults) {
+  const [count, ofRun] = [kind === 'swapped' ? 5 : random.pick([3, 3, 5]), random.uint32()];
+  t.test(
+    `${kind} names at a restart in ${count} servers: the others serve, and all heal`,
+    async (t) => {
+      const world = new Script(ofRun, { servers: { count }, ...load });
+      await world.begin();
+      await endureNames(world, kind, world.random.fork());
+      await Core.all(world).recover();
+      t.equal(servingOf(world.ghost.decided).length, count);
+    },
+  );
 }
 
 t.test('a loss of 3 % at the head costs one failover, in nine of ten runs', async (t) => {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
+import { chmodSync, existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import type { Command, Containers } from '../processes/containers.js';
@@ -141,6 +141,8 @@ export class Kubelet {
     const path = join(this.#options.dir, uid);
     if (existsSync(path)) return;
     mkdirSync(join(path, 'lost+found'), { recursive: true });
+    // The mode after a kubelet has applied `fsGroup`.
+    chmodSync(path, 0o2775);
     await this.#options.plane.call('/api/v1/persistentvolumes', 'POST', {
       metadata: { name: uid },
       spec: {

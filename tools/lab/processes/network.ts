@@ -85,9 +85,17 @@ export class Network {
 
   /** Gives this process a further address at the bridge, and returns it. */
   async addOutside(host: number): Promise<string> {
-    const address = this.#addressAt(host);
+    const address = this.addressAt(host);
     await ip('addr', 'add', `${address}/${bits}`, 'dev', this.#prefix);
     return address;
+  }
+
+  /** Replaces a further address of a process. All places forget which device has which address. */
+  async exchange(id: string, old: string | undefined, address: string): Promise<void> {
+    const { at, device } = this.#place(id);
+    if (old !== undefined) await ip(...at, 'addr', 'del', `${old}/${bits}`, 'dev', device);
+    await ip(...at, 'addr', 'add', `${address}/${bits}`, 'dev', device);
+    for (const place of this.#places) await ip(...place.at, 'neigh', 'flush', 'dev', place.device);
   }
 
   /** A command line that runs a command in the namespace of this process; the pid stays the same. */
@@ -170,7 +178,7 @@ export class Network {
   /** A namespace for one more process. */
   async add(id: string): Promise<void> {
     const [index, namespace] = [this.#places.length, this.#namespace(id)];
-    const [address, hardware] = [this.#addressAt(index), mac(index)];
+    const [address, hardware] = [this.addressAt(index), mac(index)];
     const [at, device] = [['-n', namespace], 'eth0'];
     this.#places.push({ id, address, mac: hardware, at, device });
     const port = this.#port(index);
@@ -189,7 +197,7 @@ export class Network {
     await ip(...at, 'neigh', 'replace', ...entry);
   }
 
-  #addressAt(host: number): string {
+  addressAt(host: number): string {
     return this.address(outside).replace(/\d+$/, String(host));
   }
 

@@ -1,4 +1,5 @@
 /* The table of faults. */
+
 import { killInTurn, places } from '../processes/kill-in-turn.js';
 import type { CheckName } from './checks.js';
 import { badLinks, positions } from './faults/bad-links.js';
@@ -10,6 +11,7 @@ import { fillDisks } from './faults/full-disks.js';
 import { fullLoad } from './faults/full-load.js';
 import { changeMembership } from './faults/membership.js';
 import { mistakes } from './faults/mistakes.js';
+import { nameFaults } from './faults/names.js';
 import { overload } from './faults/overload.js';
 import {
   kill,
@@ -115,6 +117,7 @@ const faults: Readonly<Record<string, Fault>> = {
     needs: { count: 3, diskMiB: 150, flags: ['--compare-interval=5s'] },
   },
   ...ofDays({ ...events, ...mistakes, ...forgetfulDisks, ...slowCopies, ...endings }),
+  ...ofDays(nameFaults, { needs: { count: 3, hasNetwork: true, hasNames: true } }),
   ...ofDays(badLinks, { places: positions }),
 };
 

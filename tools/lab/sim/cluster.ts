@@ -326,6 +326,7 @@ export class SimCluster {
         if (!process.isDead) machine.role('proxy').clients = clients;
       },
       logged: (text) => process.isDead || this.trace(id, text),
+      wentAstray: () => this.coverage.count('dial gone astray'),
       fatal,
     });
     host.life$.subscribe((event) => observer.lived(event));

@@ -27,6 +27,7 @@ export const mustMeet = [
   'disk forgot',
   'longer log reinstated',
   'written beside a long copy',
+  'dial gone astray',
   'program upgraded',
   'older folder refused',
   'reinstated alone',

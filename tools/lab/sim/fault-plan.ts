@@ -17,6 +17,7 @@ import {
   usurp,
 } from './disk-faults.js';
 import { slowCopy } from './long-copy.js';
+import { nameServerFails, renumbered } from './name-faults.js';
 import {
   badLink,
   badWeather,
@@ -159,6 +160,8 @@ const faults = {
   clog: { begin: clog, usual: 1, founding: 1 },
   'bad weather': { begin: badWeather, usual: 1, coordinators: 1 },
   'bad link': { begin: badLink, usual: 2 },
+  renumbered: { begin: renumbered, usual: 3, coordinators: 1, spares: 1, founding: 1 },
+  'name server fails': { begin: nameServerFails, usual: 2, coordinators: 1, founding: 1 },
   'stream dies silently': { begin: streamDies, usual: 1 },
   'operator removes and adds': { begin: removeAndAdd, usual: 1, coordinators: 2 },
   'operator drains': { begin: drain, usual: 1, coordinators: 1 },

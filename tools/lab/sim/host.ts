@@ -1,10 +1,12 @@
 import pino from 'pino';
 import { Subject } from 'rxjs';
 import { pause } from '../../../src/base/clock.js';
+import type { KeychainError } from '../../../src/base/errors.js';
 import type { Endpoint, Listener } from '../../../src/net/http/endpoint.js';
+import type { Resolve } from '../../../src/rpc/address-book.js';
 import { type Call, PlainCall } from '../../../src/rpc/call.js';
 import { Guard } from '../../../src/rpc/guard.js';
-import { Handshake, ownClusterHeader } from '../../../src/rpc/handshake.js';
+import { Handshake, ownClusterHeader, saidInHeaders } from '../../../src/rpc/handshake.js';
 import { bytesOf, type Definition, type Method, StatusError } from '../../../src/rpc/method.js';
 import { type CallOptions, type Network, TransportError } from '../../../src/rpc/network.js';
 import { RequestMemory } from '../../../src/rpc/request-memory.js';
@@ -32,7 +34,10 @@ interface SentCall extends CallOptions {
   readonly request: Buffer;
 }
 
-type SentAnswer = { readonly response: Buffer } | { readonly error: unknown };
+type Outcome = { readonly response: Buffer } | { readonly error: unknown };
+
+/** `headers` undefined: the method has no handshake. */
+type SentAnswer = Outcome & { readonly headers: Headers | undefined };
 
 export interface SimHostOptions {
   readonly process: SimProcess;
@@ -49,6 +54,8 @@ export interface SimHostOptions {
   /** Gets the warnings and errors of the log. */
   logged(text: string): void;
   fatal(error: unknown): void;
+  /** Called when it hangs up on another process of its cluster. */
+  wentAstray?(): void;
   /** As before release 0.4.0, the process names no cluster in its handshakes, and reads none. */
   readonly namesNoCluster?: boolean;
 }
@@ -71,7 +78,7 @@ export function simHost(options: SimHostOptions): ProcessHost {
   return {
     clock,
     random,
-    network: networkOf(process, network, () => headersOf(handshake.headers, options)),
+    network: networkOf(process, network, callerOf(handshake, options)),
     handshake,
     memory,
     directories,
@@ -83,6 +90,35 @@ export function simHost(options: SimHostOptions): ProcessHost {
       listen(endpoint, new Guard({ ...endpoint, memory, random, handshake }), options),
     fatal,
     observer,
+  };
+}
+
+/** What a process of the cluster adds to the calls of a client. */
+interface Caller {
+  headers(): Headers;
+  /** The name server alone, and with the address book before it. */
+  readonly present: Resolve;
+  readonly resolve: Resolve;
+  heard(answer: Headers, address: string, ip?: string): KeychainError | undefined;
+}
+
+function callerOf(handshake: Handshake, options: SimHostOptions): Caller {
+  const present = options.network.names.resolverOf(options.process);
+  return {
+    headers: () => headersOf(handshake.headers, options),
+    present,
+    resolve: (name) => handshake.peers.lookup(name, present),
+    heard: (answer, address, ip) => {
+      if (options.process.isDead) return undefined;
+      const read = headersOf(answer, options);
+      const refusal = handshake.heard(
+        saidInHeaders((name) => read[name]),
+        address,
+        ip,
+      );
+      if (refusal instanceof TransportError) options.wentAstray?.();
+      return refusal;
+    },
   };
 }
 
@@ -142,27 +178,35 @@ function listen(endpoint: Endpoint, guard: Guard, options: SimHostOptions): List
   if (endpoint.isHttp1Only)
     return { address, http: address, serving: () => undefined, close: async () => undefined };
   const calls = new Calls(guard);
+  const own = (): Headers => headersOf(guard.options.handshake.headers, options);
   for (const method of methods) {
     if (method.kind !== 'stream') continue;
     const { path } = method.definition;
-    network.listen(process, address, path, (channel: Channel<never>, headers, from) => {
-      const call = calls.admit(method, headersOf(headers, options), from);
-      const accept = wrap(path, (wrapped) => guard.open(method, call, wrapped));
-      const handler = accept(Object.assign(channel, { token: call.token }));
-      return {
-        message: (message: never) => handler.message(message),
-        closed: (reason) => {
-          call.gone();
-          handler.closed(reason);
-        },
-      };
-    });
+    network.listen(
+      process,
+      address,
+      path,
+      (channel: Channel<never>, headers, from) => {
+        const call = calls.admit(method, headersOf(headers, options), from);
+        const accept = wrap(path, (wrapped) => guard.open(method, call, wrapped));
+        const handler = accept(Object.assign(channel, { token: call.token }));
+        return {
+          message: (message: never) => handler.message(message),
+          closed: (reason) => {
+            call.gone();
+            handler.closed(reason);
+          },
+        };
+      },
+      own,
+    );
   }
   network.listen<SentAnswer, SentCall>(process, address, callService, (channel, _, from) => ({
     message: (sent) => {
       const headers = headersOf(sent.headers ?? {}, options);
-      void answerTo({ ...sent, headers }, guard, calls, from).then((answer) =>
-        channel.send(answer),
+      const said = guard.find(sent.path)?.rule?.crossesClusters ? undefined : own();
+      void answerTo({ ...sent, headers }, guard, calls, from).then((outcome) =>
+        channel.send({ ...outcome, headers: said }),
       );
     },
     closed: () => undefined,
@@ -186,7 +230,7 @@ async function answerTo(
   guard: Guard,
   calls: Calls,
   from: string,
-): Promise<SentAnswer> {
+): Promise<Outcome> {
   const definition = guard.find(sent.path)?.definition;
   try {
     const response = await calls.run(
@@ -201,18 +245,19 @@ async function answerTo(
   }
 }
 
-/** The calling side of a simulated process. Each unary call has a stream of its own. @param own headers of all its calls */
-export function networkOf(
-  process: SimProcess,
-  network: SimNetwork,
-  own: () => Headers = () => ({}),
-): Network {
-  const calls = network.dialer<SentCall, SentAnswer>(process, callService);
+/** The calling side of a simulated process. Each unary call has a stream of its own. @param caller undefined for a client */
+export function networkOf(process: SimProcess, network: SimNetwork, caller?: Caller): Network {
+  const ofCalls = caller && { resolve: caller.resolve };
+  const ofStreams = caller && {
+    resolve: caller.resolve,
+    refuses: (...given: Parameters<Caller['heard']>) => caller.heard(...given) !== undefined,
+  };
+  const calls = network.dialer<SentCall, SentAnswer>(process, callService, {}, ofCalls);
   return {
-    ...network.prober(process),
+    ...network.prober(process, caller?.present),
     dialer: ({ path }) => ({
       dial: (address, handler) =>
-        network.dialer(process, path, own()).dial(address, handler as never),
+        network.dialer(process, path, caller?.headers(), ofStreams).dial(address, handler as never),
     }),
     call: (address, method, request, { timeoutMs, headers }) =>
       new Promise((resolve, reject) => {
@@ -222,7 +267,9 @@ export function networkOf(
         };
         const channel = calls.dial(address, {
           message: (answer) => {
-            if ('response' in answer) resolve(method.responseDeserialize(answer.response));
+            const refusal = answer.headers && caller?.heard(answer.headers, address);
+            if (refusal !== undefined) reject(refusal);
+            else if ('response' in answer) resolve(method.responseDeserialize(answer.response));
             else reject(answer.error);
             channel.close('answered');
           },
@@ -234,7 +281,7 @@ export function networkOf(
           path: method.path,
           request: bytes,
           timeoutMs,
-          headers: { ...headers, ...own() },
+          headers: { ...headers, ...caller?.headers() },
         });
       }),
     // The streams of a process end with it.

@@ -34,12 +34,25 @@ export async function endure(
   );
   // Both ends of a cut still have a way round it.
   const served = chain.filter((id) => id !== victim || kind === 'cut');
-  await requestTimes(cluster, served, settleMs);
-  const times = await requestTimes(cluster, served, measuredMs);
-  const late = times.filter((ms) => ms > requestMs).length;
-  const facts = { kind, ...ends, late, requests: times.length };
-  check(late <= times.length / 100, 'liveness', 'requests succeed while a link is bad', facts);
+  const facts = { kind, ...ends, ...(await lateRequests(cluster, served, settleMs)) };
+  check(
+    facts.late <= facts.requests / 100,
+    'liveness',
+    'requests succeed while a link is bad',
+    facts,
+  );
   return ends;
+}
+
+/** Counts the requests to these servers that fail or take too long, after a time in which the cluster may settle. */
+export async function lateRequests(
+  cluster: SimCluster,
+  ids: readonly string[],
+  afterMs: number,
+): Promise<{ readonly late: number; readonly requests: number }> {
+  await requestTimes(cluster, ids, afterMs);
+  const times = await requestTimes(cluster, ids, measuredMs);
+  return { late: times.filter((ms) => ms > requestMs).length, requests: times.length };
 }
 
 /** Sends these servers puts and strong gets at a fixed rate. A request that fails has taken for ever. */

@@ -1,7 +1,9 @@
+import { addressOf } from '../../../src/base/address.js';
 import { KeychainError } from '../../../src/base/errors.js';
 import { ChainService } from '../../../src/gen/keychaindb/v1/chain.js';
 import { CoordinatorService } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import { RaftService } from '../../../src/gen/keychaindb/v1/raft.js';
+import type { Resolve } from '../../../src/rpc/address-book.js';
 import {
   type Channel,
   type ChannelHandler,
@@ -12,6 +14,7 @@ import {
 import type { ProbeAnswer, Prober } from '../../../src/rpc/streams/probe.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import { LinkFaults, retransmissionMs } from './link-faults.js';
+import { Names } from './names.js';
 import type { SimProcess } from './process.js';
 import type { Schedule } from './schedule.js';
 
@@ -32,8 +35,17 @@ export interface SimDialer<Out, In> extends Dialer<Out, In> {
   ): Channel<Out> & { readonly wasConnected: boolean };
 }
 
+/** How a process of the cluster dials. A client knows the right addresses, and takes any answer. */
+export interface Dialing {
+  readonly resolve: Resolve;
+  /** The handshake of a stream: does the dialer hang up? */
+  refuses?(answer: Headers, address: string, ip: string): boolean;
+}
+
 interface Listener {
   readonly process: SimProcess;
+  /** What it says in a handshake. */
+  headers(): Headers;
   // The network carries any message; the types meet again at the acceptor.
   readonly accept: SimAcceptor<never, never>;
 }
@@ -81,6 +93,7 @@ export class Network {
   /** Places that can dial the others, but whose own address leads nowhere, as behind a stale name. */
   readonly undiallable = new Set<string>();
   readonly linkFaults = new LinkFaults();
+  readonly names: Names;
   /** The chance that a stream breaks at a message. */
   breakChance = 0;
   /** The most milliseconds that are added to a message. */
@@ -104,6 +117,7 @@ export class Network {
   constructor(schedule: Schedule, random: SeededRandom) {
     this.#schedule = schedule;
     this.#random = random;
+    this.names = new Names(schedule);
   }
 
   listen<Out, In>(
@@ -111,9 +125,11 @@ export class Network {
     address: string,
     service: string,
     accept: SimAcceptor<Out, In>,
+    headers: () => Headers = () => ({}),
   ): void {
     this.#listeners.set(`${address}/${service}`, {
       process,
+      headers,
       accept: accept as unknown as SimAcceptor<never, never>,
     });
   }
@@ -124,39 +140,71 @@ export class Network {
       if (at.startsWith(`${address}/`)) this.#listeners.delete(at);
   }
 
-  dialer<Out, In>(process: SimProcess, service: string, headers: Headers = {}): SimDialer<Out, In> {
+  dialer<Out, In>(
+    process: SimProcess,
+    service: string,
+    headers: Headers = {},
+    dialing?: Dialing,
+  ): SimDialer<Out, In> {
     return {
       dial: (address, handler) => {
         const stream = new Stream(this, this.#schedule, process, address, service);
         this.#streams.add(stream);
-        return stream.open(handler as unknown as ChannelHandler<never>, headers);
+        return stream.open(handler as unknown as ChannelHandler<never>, headers, dialing);
       },
     };
   }
 
   /** A kernel accepts for a process that is paused, and refuses for one that is gone; over a cut the probe stays unanswered. */
-  prober(process: SimProcess): Prober {
+  prober(process: SimProcess, resolve?: Resolve): Prober {
     return {
       probe: (address, timeoutMs) =>
-        new Promise((resolve) => {
-          const answerIn = (milliseconds: number, answer: ProbeAnswer): void => {
-            this.#schedule.after(milliseconds, () => process.run(() => resolve(answer)));
+        new Promise((give) => {
+          const answerIn = (milliseconds: number, answer: ProbeAnswer): (() => void) =>
+            this.#schedule.after(milliseconds, () => process.run(() => give(answer)));
+          const cancel = answerIn(timeoutMs, 'silent');
+          const ask = (reached: string | undefined): void => {
+            const answer = reached === undefined ? 'silent' : this.#kernelAt(process.name, reached);
+            if (answer === 'silent') return;
+            cancel();
+            answerIn(this.delay(), answer);
           };
-          this.#schedule.after(this.delay(), () => {
-            const answer = this.#kernelAt(process.name, address);
-            answerIn(answer === 'silent' ? timeoutMs : this.delay(), answer);
-          });
+          this.route(address, resolve, (to) =>
+            this.#schedule.after(this.delay(), () => ask(to?.reached)),
+          );
         }),
     };
+  }
+
+  /** Looks the name up, and tries its IP addresses in order. `reached`: the address, by name, at which the connection ends. */
+  route(
+    address: string,
+    resolve: Resolve | undefined,
+    then: (to: { readonly ip: string; readonly reached: string } | undefined) => void,
+  ): void {
+    const { host, port } = addressOf(address);
+    const choose = (ips: readonly string[]): void => {
+      const routes = ips.flatMap((ip) => {
+        const name = this.names.nameAt(ip);
+        return name === undefined ? [] : { ip, reached: `${name}:${port}` };
+      });
+      then(routes.find(({ reached }) => routes.length === 1 || this.#listensAt(reached)));
+    };
+    if (resolve === undefined) choose([this.names.ipOf(host)]);
+    else resolve(host).then(choose, () => then(undefined));
+  }
+
+  #listensAt(address: string): boolean {
+    return [...this.#listeners].some(
+      ([at, listener]) => at.startsWith(`${address}/`) && !listener.process.isDead,
+    );
   }
 
   #kernelAt(from: string, address: string): ProbeAnswer {
     const place = address.slice(0, address.lastIndexOf(':'));
     if (!this.isOpen(from, place) || this.#dark.has(place) || this.undiallable.has(place))
       return 'silent';
-    const isThere = [...this.#listeners].some(
-      ([at, listener]) => at.startsWith(`${address}/`) && !listener.process.isDead,
-    );
+    const isThere = this.#listensAt(address);
     if (!isThere) this.refused.add(place);
     return isThere ? 'accepted' : 'refused';
   }
@@ -195,6 +243,10 @@ export class Network {
     return this.breakChance > 0 && this.#random.chance(this.breakChance);
   }
 
+  isSilent(): boolean {
+    return this.#random.chance(0.5);
+  }
+
   breakDelay(): number {
     return this.#random.between(1, 400);
   }
@@ -208,7 +260,8 @@ export class Network {
     const links = [...this.#cut, ...this.#clogged.keys()];
     return (
       links.some((link) => link.split('>').includes(id)) ||
-      this.linkFaults.isAny(this.#schedule.now)
+      this.linkFaults.isAny(this.#schedule.now) ||
+      this.names.isImpaired
     );
   }
 
@@ -245,6 +298,7 @@ export class Network {
     this.#cut.clear();
     this.lossy.clear();
     this.linkFaults.clear();
+    this.names.heal();
     for (const link of [...this.#clogged.keys()]) {
       const [from = '', to = ''] = link.split('>');
       this.unclog(from, to);
@@ -318,7 +372,8 @@ const partMs = 200;
 class Stream {
   readonly #network: Network;
   readonly #schedule: Schedule;
-  readonly #at: string;
+  readonly #address: string;
+  readonly #service: string;
   readonly #isOrdered: boolean;
   readonly #dialer: End;
   readonly #server: End;
@@ -335,23 +390,37 @@ class Stream {
   ) {
     this.#network = network;
     this.#schedule = schedule;
-    this.#at = `${address}/${service}`;
+    this.#address = address;
+    this.#service = service;
     this.#isOrdered = !unordered.has(service);
     this.#dialer = new End(this, schedule, process);
     this.#server = new End(this, schedule, undefined);
   }
 
-  open(handler: ChannelHandler<never>, headers: Headers): End {
+  open(handler: ChannelHandler<never>, headers: Headers, dialing: Dialing | undefined): End {
     this.#dialer.handler = handler;
-    const to = this.#network.listenerAt(this.#at)?.process.name ?? '';
-    const lateMs = this.#network.handshakeMs(this.#dialer.process?.name ?? '', to);
-    if (lateMs >= connectMs) this.break(connectMs);
-    else this.#schedule.after(this.#network.delay() + lateMs, () => this.#connect(headers));
+    const cancel = this.#schedule.after(connectMs, () => this.break(0));
+    this.#network.route(this.#address, dialing?.resolve, (to) => {
+      const at = `${to?.reached}/${this.#service}`;
+      const answerer = this.#network.listenerAt(at)?.process.name ?? '';
+      const lateMs = this.#network.handshakeMs(this.#dialer.process?.name ?? '', answerer);
+      const refuses = (answer: Headers): boolean =>
+        dialing?.refuses?.(answer, this.#address, to?.ip ?? '') === true;
+      // An address that no machine has may be silent, or a router says that it is unreachable.
+      if (to === undefined && this.#network.isSilent()) return;
+      this.#schedule.after(this.#network.delay() + lateMs, () => {
+        cancel();
+        this.#connect(this.#network.listenerAt(at), headers, refuses);
+      });
+    });
     return this.#dialer;
   }
 
-  #connect(headers: Headers): void {
-    const listener = this.#network.listenerAt(this.#at);
+  #connect(
+    listener: Listener | undefined,
+    headers: Headers,
+    refuses: (answer: Headers) => boolean,
+  ): void {
     const from = this.#dialer.process?.name ?? '';
     const isReachable =
       listener !== undefined &&
@@ -367,6 +436,10 @@ class Stream {
     this.#server.process = listener.process;
     listener.process.run(() => {
       if (this.#isBroken) return;
+      if (refuses(listener.headers())) {
+        this.break(this.#network.delay());
+        return;
+      }
       try {
         this.#server.handler = listener.accept(this.#server as never, headers, from);
       } catch (error) {
@@ -481,7 +554,7 @@ class Stream {
   describe(): string {
     const end = (e: End): string =>
       `${e.process?.name ?? '?'}${e.process?.isDead === true ? ' dead' : ''} queued ${e.queued}${e.isClosed ? ' closed' : ''}`;
-    return `${this.#at}: ${end(this.#dialer)} > ${end(this.#server)}`;
+    return `${this.#address}/${this.#service}: ${end(this.#dialer)} > ${end(this.#server)}`;
   }
 
   get isBroken(): boolean {

@@ -49,6 +49,7 @@ const recipes: Partial<Record<Met, Recipe>> = {
     everyMs: 3_000,
   },
   'written beside a long copy': { hasLongCopy: true, faultsMs: 1_000 },
+  'dial gone astray': { kinds: ['renumbered'], everyMs: 2_000 },
   'older folder refused': { ...roles, kinds: ['coordinator goes back', 'operator reorders'] },
   'program upgraded': { ...roles, isMixed: true, kinds: ['crash node'] },
   'transaction refused for an old member': { ...roles, ...contention, isMixed: true },

@@ -112,14 +112,13 @@ async function endure(scene: Scene, name: string, fault: LinkFault, id: string):
   const others = order.filter((other) => other !== id);
   const end = new AbortController();
   const measure = async (): Promise<number> => {
-    const [, sample] = await Promise.all([
+    const [, percent] = await Promise.all([
       run.witness.sample(others, graceMs, pace),
-      setTimeout(graceMs).then(() => run.witness.sample(others, sampleMs, pace)),
+      setTimeout(graceMs).then(() => promptPercentOf(run, others, sampleMs)),
     ]);
     await run.sayProblems(others.slice(-1));
     end.abort();
-    const prompt = sample.filter((it) => !it.isFailed && it.end - it.start <= promptMs);
-    return (100 * prompt.length) / sample.length;
+    return percent;
   };
   run.say(`${name} hits ${id}; the first of the others is ${others[0]}`);
   const [promptPercent] = await Promise.all([
@@ -128,15 +127,42 @@ async function endure(scene: Scene, name: string, fault: LinkFault, id: string):
   ]);
   await network.drop([]);
   await network.unlimit();
+  await expectHealing(run, name, promptPercent, id);
+}
+
+/** The share of the requests to these servers that succeed within a second. */
+export async function promptPercentOf(
+  { witness }: Run,
+  ids: readonly string[],
+  forMs: number,
+): Promise<number> {
+  const sample = await witness.sample(ids, forMs, pace);
+  const prompt = sample.filter((it) => !it.isFailed && it.end - it.start <= promptMs);
+  return (100 * prompt.length) / sample.length;
+}
+
+/**
+ * Judges a fault that has just ended, and waits until the server `id` says that the cluster is healthy.
+ * @param promptPercent undefined: no request had to succeed
+ */
+export async function expectHealing(
+  run: Run,
+  name: string,
+  promptPercent: number | undefined,
+  id: string,
+): Promise<void> {
   const endedAt = performance.now();
-  const prompt = `${promptPercent.toFixed(1)} % of the requests were prompt`;
-  run.say(`${name} ends: ${prompt}`);
-  run.report.expect(promptPercent >= promptPercentMin, `${name}: ${prompt}`, 'slow');
+  if (promptPercent !== undefined) {
+    const prompt = `${promptPercent.toFixed(1)} % of the requests were prompt`;
+    run.say(`${name} ends: ${prompt}`);
+    run.report.expect(promptPercent >= promptPercentMin, `${name}: ${prompt}`, 'slow');
+  }
   await run.healthy();
   if (run.lab.product === 'keychaindb') {
     const isHealthy = async (): Promise<boolean> =>
       (await run.lab.json<StatusReport>(id, '/v1/status')).healthy === true;
     await run.eventually('status says healthy', isHealthy);
   }
+  if (promptPercent === undefined) return;
   run.report.outages.push({ fault: name, promptPercent, healMs: performance.now() - endedAt });
 }

@@ -1,4 +1,5 @@
 /* Starts the cluster of a run. */
+
 import { execFileSync } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -7,6 +8,7 @@ import { prepareLevelStore } from '../../../../src/log/engine/level-files.js';
 import { withMemoryCap } from '../../../bench/cgroups.js';
 import { addReplicas } from '../../../bench/cluster.js';
 import { Lab, type NewServer } from '../../processes/cluster.js';
+import { NameServer } from '../../processes/name-server.js';
 import { idsOf, namespacedLab } from '../../processes/namespaced.js';
 import { Network } from '../../processes/network.js';
 import type { ClusterPlan } from './plan.js';
@@ -14,6 +16,7 @@ import type { ClusterPlan } from './plan.js';
 export interface Cluster {
   readonly lab: Lab;
   readonly network: Network | undefined;
+  readonly names?: NameServer | undefined;
 }
 
 /** Registers work for the end of the run. The newest runs first. */
@@ -36,6 +39,8 @@ export async function startCluster(plan: ClusterPlan, dir: string, defer: Defer)
   }
   const isOurs = plan.product !== 'etcd';
   for (const id of ids) await prepareDisk(plan, join(dir, id), defer);
+  const names = plan.hasNames && network ? await NameServer.start(network, ids, dir) : undefined;
+  defer(() => names?.close());
   const lab = await Lab.plan({
     ...plan,
     ids,
@@ -43,13 +48,20 @@ export async function startCluster(plan: ClusterPlan, dir: string, defer: Defer)
     flags: isOurs ? [...(plan.flags ?? []), ...(network ? ['--insecure'] : [])] : [],
     // A run starts dozens of processes. docs/deploy.md advises the two arenas.
     env: { NODE_COMPILE_CACHE: join(tmpdir(), 'node-compile-cache'), MALLOC_ARENA_MAX: '2' },
-    placeOf: (id) => placeOf(id, plan, network),
+    placeOf: (id) => byName(placeOf(id, plan, network), names),
   });
+  if (names) lab.list(ids, (id) => `${id}.test:7100`);
   defer(() => lab.stop());
   await lab.launch();
   // etcd has no read replicas.
   if (isOurs) await addReplicas(lab, replicas);
-  return { lab, network };
+  return { lab, network, names };
+}
+
+/** Clients keep their address. The other servers come to whichever address the name has. */
+function byName(place: NewServer, names: NameServer | undefined): NewServer {
+  if (names === undefined) return place;
+  return { ...place, peer: '0.0.0.0:7100', wrapper: [...(place.wrapper ?? []), ...names.wrapper] };
 }
 
 export function placeOf(id: string, { memoryMiB }: ClusterPlan, network?: Network): NewServer {

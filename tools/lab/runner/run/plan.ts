@@ -15,6 +15,8 @@ export interface ClusterPlan
   readonly replicas?: number;
   /** Each process has a network namespace. It needs root and iproute2. */
   readonly hasNetwork?: boolean;
+  /** The servers know each other by names, which a name server of the run resolves. It needs `hasNetwork`. */
+  readonly hasNames?: boolean;
   /** For each server. It needs cgroups. */
   readonly memoryMiB?: number;
   /** Each server has a file system of this size. It needs the right to mount. */

@@ -1,4 +1,5 @@
 /* What the faults, loads and checks of one cluster share. It is also the supervisor, which restarts a process that exits by itself. */
+
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -10,6 +11,7 @@ import { until } from '../../base/until.js';
 import { type Lab, servingIds } from '../../processes/cluster.js';
 import type { Load } from '../../processes/load.js';
 import { replaceMember } from '../../processes/members.js';
+import type { NameServer } from '../../processes/name-server.js';
 import type { Network } from '../../processes/network.js';
 import { Recorder } from '../../processes/recorder.js';
 import { type Cluster, type Defer, placeOf } from './cluster.js';
@@ -48,12 +50,14 @@ export class Run {
   /** The load, if it is an open loop: only that measures gaps. */
   meter: Load | undefined;
   readonly #network: Network | undefined;
+  readonly #names: NameServer | undefined;
   /** When each process that has exited by itself starts again. */
   readonly #restartsAt = new Map<string, number>();
 
   constructor({ seed, settings = {} }: Plan, cluster: Cluster, report: Report, defer: Defer) {
     this.lab = cluster.lab;
     this.#network = cluster.network;
+    this.#names = cluster.names;
     this.settings = settings;
     this.report = report;
     this.defer = defer;
@@ -69,6 +73,11 @@ export class Run {
   get network(): Network {
     if (this.#network === undefined) throw new Error('this fault needs network namespaces');
     return this.#network;
+  }
+
+  get names(): NameServer {
+    if (this.#names === undefined) throw new Error('this fault needs a name server');
+    return this.#names;
   }
 
   /** The processes for clients that no fault has stopped. */
