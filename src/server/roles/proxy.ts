@@ -172,8 +172,7 @@ export class ProxyRole {
       notice: (text) => host.telemetry.log.warn(text),
     });
     const { view$, logins } = this.proxy;
-    view$.pipe(map(strictFlagsOf), startWith(plan.strictFlags)).subscribe(this.#learnStrictFlags);
-    view$.subscribe((view) => view && host.handshake.peers.expect(everyoneIn(view)));
+    this.#followViews(plan);
     this.#watching = {
       view$,
       nodes: ownNodes(network.dialer(KVService.watch), host),
@@ -191,6 +190,12 @@ export class ProxyRole {
     this.#following.add(
       here && watchServerChecks(here, this.proxy, clock, ofNodes).subscribe(this.serverChecks$),
     );
+  }
+
+  #followViews({ strictFlags }: ProxyPlan): void {
+    const { view$ } = this.proxy;
+    view$.pipe(map(strictFlagsOf), startWith(strictFlags)).subscribe(this.#learnStrictFlags);
+    view$.subscribe((view) => view && this.#host.handshake.peers.expect(everyoneIn(view)));
   }
 
   readonly clusterId = (): Uint8Array => this.#host.handshake.cluster.id;
