@@ -1,13 +1,19 @@
 import { noBytes } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
-import { type RangeResponse as Page, Served } from '../../gen/keychaindb/v1/kv.js';
+import { RangeResponse } from '../../gen/etcdserverpb/kv.js';
+import {
+  type RangeResponse as Page,
+  type RevisionBounds,
+  Served,
+} from '../../gen/keychaindb/v1/kv.js';
 import type { Asked, RequestOf, ResponseOf, Verb } from '../../model/operations/operation.js';
-import { plainPage } from './keys.js';
+import { isWithinBounds } from '../../model/operations/state-read.js';
+import { ownLease, plainPage } from './keys.js';
 
 /*
  * What etcd's API does toward nodes of older releases. A node of 0.2.0 also differs in ways that need no code here:
  *
- * - It encodes no pages, so its lists are selections (selection.ts).
+ * - It encodes no pages, so its lists are selections (selection.ts). Until 0.5.0 that also holds for lists without values or with filters.
  * - It ignores the revision of a range in a transaction, so such a range is limited to one key (`pastReadOperation`).
  * - It names no revision with a keepalive, and lacks `Describe` and `Reclaim`: it is treated like a server that is down.
  */
@@ -45,6 +51,20 @@ async function revisionByRead(
     const served = { ...Served.decode(noBytes), watermark: Number(metadata['watermark'] ?? 0) };
     return { revision: Number(metadata['revision'] ?? 0), served };
   }
+}
+
+/** Before 0.6.0 a node ignores the bounds of a page. The result is not encoded, since its measures would be wrong. */
+export function withinBounds(page: Page, bounds: RevisionBounds): Page {
+  if (page.encoded?.withinBounds !== undefined) return page;
+  const decoded = RangeResponse.decode(page.encoded?.kvs ?? noBytes).kvs.map(
+    ({ modRevision, lease, ...rest }) => ({
+      ...rest,
+      revision: modRevision,
+      lease: ownLease(lease),
+    }),
+  );
+  const entries = [...page.entries, ...decoded].filter((entry) => isWithinBounds(bounds, entry));
+  return { ...page, entries, encoded: undefined };
 }
 
 /** A node of 0.2.0 tells the size of a value only by sending it. */

@@ -11,12 +11,14 @@ import type {
   RangeResponse as Page,
   RangeRequest as PageRequest,
   RangeEntry,
+  RevisionBounds,
   TxnObject,
 } from '../../gen/keychaindb/v1/kv.js';
+import { isWithinBounds } from '../../model/operations/state-read.js';
 import type { EtcdCall } from './call.js';
 import { etcdError } from './errors.js';
 import { checkKey, keyValueOf, plainPage, rangeOf } from './keys.js';
-import { withSizes } from './legacy.js';
+import { withinBounds, withSizes } from './legacy.js';
 import type { ReadOptions } from './revision.js';
 
 /** The objects that a request needs. Ours are in the order of their keys; `shown` puts them into every other order. */
@@ -75,17 +77,20 @@ export function hasFilters(request: RangeRequest): boolean {
   return (minModRevision || maxModRevision || minCreateRevision || maxCreateRevision) !== 0;
 }
 
-export function passes(request: RangeRequest, { revision, createRevision }: TxnObject): boolean {
-  const { minModRevision, maxModRevision, minCreateRevision, maxCreateRevision } = request;
-  return (
-    isWithin(revision, minModRevision, maxModRevision) &&
-    isWithin(createRevision, minCreateRevision, maxCreateRevision)
-  );
+export function passes(request: RangeRequest, object: TxnObject): boolean {
+  return !hasFilters(request) || isWithinBounds(boundsOf(request), object);
 }
 
-/** 0: no bound. */
-function isWithin(revision: number, min: number, max: number): boolean {
-  return (min === 0 || revision >= min) && (max === 0 || revision <= max);
+/** etcd's bounds have a sign. No key is within a negative upper one. */
+export function boundsOf(request: RangeRequest): RevisionBounds {
+  const { minModRevision, maxModRevision, minCreateRevision, maxCreateRevision } = request;
+  const isEmpty = maxModRevision < 0 || maxCreateRevision < 0;
+  return {
+    minRevision: isEmpty ? Number.MAX_SAFE_INTEGER : Math.max(0, minModRevision),
+    maxRevision: Math.max(0, maxModRevision),
+    minCreateRevision: Math.max(0, minCreateRevision),
+    maxCreateRevision: Math.max(0, maxCreateRevision),
+  };
 }
 
 /** Entries come in the order of their keys, ascending or descending as the plan says. */
@@ -115,6 +120,8 @@ export interface PagePlan extends RangePlan {
   readonly isEncoded?: boolean;
   /** The first encoded page names the bytes of the whole list. */
   readonly needsLength?: boolean;
+  /** For encoded pages. Only keys within count toward the limit. */
+  readonly bounds?: RevisionBounds | undefined;
   /** Entries without values name their sizes. */
   readonly needsSizes?: boolean;
 }
@@ -138,19 +145,9 @@ export class Pages {
     this.#how = how;
   }
 
-  /** Another reader of the same state, from the next page on. */
-  fork(): Pages {
-    const fork = new Pages(this.#call, this.#request, this.#how);
-    fork.isDone = this.isDone;
-    fork.#first = this.#first;
-    fork.#next = this.#next;
-    fork.#keys = this.#keys;
-    return fork;
-  }
-
   /** The first page has the number of all keys. */
   async next(plan: PagePlan, keysMax = pageMax): Promise<Page> {
-    const { descending, keysOnly, isEncoded = false } = plan;
+    const { descending, keysOnly, bounds, isEncoded = false } = plan;
     const isFirst = this.#first === undefined;
     const left = (plan.limit || Number.MAX_SAFE_INTEGER) - this.#keys;
     const encodedLimit = isFirst && plan.needsLength ? left : 0;
@@ -162,10 +159,12 @@ export class Pages {
       count: isFirst,
       page: this.#next,
       encodedLimit: isEncoded ? encodedLimit : undefined,
+      bounds,
     };
     let page = await this.#read(asked);
     if (keysOnly && plan.needsSizes)
       page = await withSizes(page, () => this.#read({ ...asked, keysOnly: false }));
+    if (bounds !== undefined) page = withinBounds(page, bounds);
     const keys = page.encoded?.keys ?? page.entries.length;
     this.#first ??= { revision: page.revision, node: page.served?.node ?? '' };
     this.#next = page.page;

@@ -12,6 +12,7 @@ import type { EtcdCall } from './call.js';
 import type { Piece } from './encoded.js';
 import { type AskedKeys, isOneKey, keyValueOf, rangeOf } from './keys.js';
 import {
+  boundsOf,
   checkRange,
   hasFilters,
   type PagePlan,
@@ -33,10 +34,10 @@ import { encodedKeys, keptBytesMax, type List, reserve, selection } from './sele
 /*
  * A list takes one of two ways, and its values are never all in memory.
  *
- * In key order: a node's records are the bytes of etcd's response, and its index knows their total length, which gRPC needs first. So
+ * In key order: a node filters the keys and encodes them as etcd's response, and its index knows their total length, which gRPC needs first. So
  * the pages are passed on without being decoded, each when the client has taken the one before.
  *
- * Any other list is a selection (selection.ts).
+ * A sort is a selection (selection.ts).
  */
 
 export function range(
@@ -113,30 +114,48 @@ async function withNewest<Found extends { readonly revision: number }>(
 /** The answer to a range of any size. Transactions use it for the reads that a node has deferred. */
 async function listOf(call: EtcdCall, request: RangeRequest, how: ReadOptions): Promise<List> {
   const { countOnly, keysOnly, sortTarget, limit } = request;
-  const isPlain = !(countOnly || keysOnly || hasFilters(request)) && sortTarget === Target.KEY;
-  if (!isPlain) return selection(call, request, how);
+  if (countOnly || sortTarget !== Target.KEY) return selection(call, request, how);
   const pages = new Pages(call, request, how);
-  const plan = { ...planOf(request), isEncoded: true, needsLength: true };
+  const bounds = hasFilters(request) ? boundsOf(request) : undefined;
+  const plan = {
+    ...planOf(request),
+    limit: Math.max(0, limit),
+    bounds,
+    isEncoded: true,
+    needsLength: true,
+  };
   const isFull = call.kept.valueBytes >= keptBytesMax;
   const first = await pages.next(plan, isFull ? 1 : undefined);
-  if (first.encoded === undefined || (isFull && pages.isDone)) return selection(call, request, how);
+  if (first.encoded === undefined || (isFull && pages.isDone && !keysOnly))
+    return selection(call, request, how);
   const { revision, count } = first;
-  const { kvs, totalBytes: length } = first.encoded;
+  const { kvs, totalBytes: length, withinBounds = count } = first.encoded;
   call.kept.valueBytes += kvs.length;
   reserve(call, 0);
-  const parts = (): AsyncIterable<Uint8Array> => encodedPages(kvs, pages, plan);
-  const more = limit > 0 && count > limit;
-  return { revision, count, more, kvs: pages.isDone ? kvs : { length, parts } };
+  const parts = (): AsyncIterable<Uint8Array> => encodedPages(kvs, length, pages, plan);
+  const more = limit > 0 && withinBounds > limit;
+  return {
+    revision,
+    count,
+    more,
+    kvs: pages.isDone || kvs.length === length ? kvs : { length, parts },
+  };
 }
 
 /** Not nested in `listOf`: V8 keeps a generator function, and so the page in its closure, until a full garbage collection. */
 async function* encodedPages(
   first: Uint8Array,
+  length: number,
   pages: Pages,
   plan: PagePlan,
 ): AsyncIterable<Uint8Array> {
-  yield first;
-  while (!pages.isDone) yield encodedKeys(await pages.next(plan));
+  if (first.length > 0) yield first;
+  // With filters, the last key of the list may come long before the end of its range.
+  for (let left = length - first.length; left > 0 && !pages.isDone; ) {
+    const kvs = encodedKeys(await pages.next(plan));
+    left -= kvs.length;
+    if (kvs.length > 0) yield kvs;
+  }
 }
 
 const all: RangePlan = { limit: 0, descending: false, keysOnly: false };

@@ -1,4 +1,3 @@
-import { assert } from '../../base/assert.js';
 import { noBytes } from '../../base/bytes.js';
 import { encoded } from '../../base/message-writer.js';
 import {
@@ -11,7 +10,7 @@ import type { RangeResponse as Page, RangeEntry } from '../../gen/keychaindb/v1/
 import { copyOfEntry } from '../../model/operations/key-value.js';
 import { pageBytesMax } from '../../model/operations/limits.js';
 import type { EtcdCall } from './call.js';
-import { fieldBytes, lengthOf, numberBytes, type Piece, partsOf } from './encoded.js';
+import { fieldBytes, numberBytes, type Piece } from './encoded.js';
 import { keyValueOf } from './keys.js';
 import {
   hasFilters,
@@ -28,12 +27,12 @@ import { entryBytes, reservedKeysMax } from './sort-memory.js';
 import { sortedByValue } from './value-sort.js';
 
 /*
- * A list with a sort, a filter or no values is selected from keys, revisions and the sizes of values. Missing values are read one by
+ * A sorted list is selected from keys, revisions and the sizes of values. Missing values are read one by
  * one afterwards. That costs an operation for each key, so pages bring their values along while most are shown and memory lasts.
  * Without that, a sort of 50,000 small keys takes two to five times as long.
  *
- * A selected key takes more memory than it does in the index, so a selection of all keys may not fit. One in key order keeps only its
- * beginning, and reads the rest twice: for its length, and to send it. A sort must keep its keys, and is bounded by sort-memory.ts.
+ * A selected key takes more memory than it does in the index, so a selection of all keys may not fit. It is bounded by sort-memory.ts.
+ * A list in key order is a selection only if its node can't encode it (legacy.ts), or if its transaction keeps too many values.
  */
 
 /** Bytes of values that all lists of one call keep from their first pass, about. */
@@ -94,8 +93,7 @@ class Selected {
 
   /** A sort is never full: any later key may come first. */
   get isFull(): boolean {
-    if (this.#request.sortTarget !== Target.KEY) return false;
-    return this.entries.length > this.limit || weightOf(this.entries) > this.#freeKeys;
+    return this.#request.sortTarget === Target.KEY && this.entries.length > this.limit;
   }
 
   async readPage(pages: Pages): Promise<void> {
@@ -126,7 +124,7 @@ class Selected {
     }
     const isSparse = entries.length - before < page.entries.length / 2;
     if (isSparse || (isByValue && !keysOnly)) this.#copy(new Set(passing));
-    if (request.sortTarget !== Target.KEY && !request.countOnly) this.#holdSorted();
+    if (!request.countOnly) this.#holdSorted();
   }
 
   /** Replaces these entries by copies, as far as they are still selected. */
@@ -160,51 +158,7 @@ export async function selection(
     ? kept.slice(0, limit)
     : await sortedByValue(kept, limit, { descending, values: (some) => valuesOf(some, pages) });
   const kvs = await pieceOf(call, request.keysOnly ? entries.map(withoutValue) : entries, pages);
-  if (pages.isDone || kept.length > limit)
-    return { revision, count, more: hasMore(request, kept.length, count), kvs };
-  const rest = await restOf(call, request, pages, limit - kept.length);
-  const pieces = [kvs, rest.kvs];
-  const more = hasMore(request, kept.length + rest.passing, count);
-  return { revision, count, more, kvs: { length: lengthOf(pieces), parts: () => partsOf(pieces) } };
-}
-
-/** Up to `limit` further keys of a selection in key order, of which none is kept. `passing` exceeds the limit if there are more. */
-async function restOf(
-  call: EtcdCall,
-  request: RangeRequest,
-  pages: Pages,
-  limit: number,
-): Promise<{ readonly kvs: Piece; readonly passing: number }> {
-  const plan = { ...planOf(request), needsSizes: !request.keysOnly };
-  const selectedIn = ({ entries }: Page): readonly RangeEntry[] => {
-    const selected = entries.filter((entry) => passes(request, entry));
-    return request.keysOnly ? selected.map(withoutValue) : selected;
-  };
-  const again = pages.fork();
-  let [length, passing, read] = [0, 0, 0];
-  while (!pages.isDone && passing <= limit) {
-    const page = await pages.next({ ...plan, keysOnly: true }, partKeysMax);
-    const selected = selectedIn(page);
-    for (const entry of selected.slice(0, limit - passing)) length += encodedBytes(entry);
-    passing += selected.length;
-    read += page.entries.length;
-    // The budget must not take a long read for a client that fetches nothing.
-    reserve(call, 0);
-  }
-  const keysOnly = plan.keysOnly || passing <= read * shownShareMin;
-  async function* parts(): AsyncIterable<Uint8Array> {
-    for (let left = Math.min(passing, limit); left > 0; ) {
-      assert(!again.isDone, 'the state of a revision never changes');
-      const entries = selectedIn(await again.next({ ...plan, keysOnly }, partKeysMax)).slice(
-        0,
-        left,
-      );
-      left -= entries.length;
-      if (entries.length === 0) continue;
-      for (const group of groupsOf(entries)) yield kvsOf(await again.withValues(group));
-    }
-  }
-  return { kvs: { length, parts }, passing };
+  return { revision, count, more: hasMore(request, kept.length, count), kvs };
 }
 
 /** The number of keys, where a long key counts as several. */

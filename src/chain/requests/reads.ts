@@ -1,4 +1,5 @@
 import { noBytes, toMapKey } from '../../base/bytes.js';
+import { nextTurn } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
 import type { Operation, Served } from '../../gen/keychaindb/v1/kv.js';
 import { type Claim, callerOf } from '../../model/auth/claim.js';
@@ -269,7 +270,15 @@ export class Reads {
   #viewOf(revision: number, claim: Claim | undefined): StateView {
     const { versions, state, clock, tickets, log } = this.#parts;
     const { committedUsers: users, historyFrom } = state.ledger;
-    return Object.assign(new StoredState(versions, revision), {
+    const { ledger } = state;
+    const hold = (): void => versions.holds.add(revision, clock.monotonic());
+    const pause = async (): Promise<void> => {
+      hold();
+      await nextTurn(clock);
+      if (state.ledger !== ledger) throw replaced();
+      if (oldestReadable(state, true) > revision) throw compacted(revision);
+    };
+    return Object.assign(new StoredState(versions, revision, pause), {
       clusterId: state.seen?.clusterId ?? noBytes,
       strictFlags: state.seen?.strictFlags,
       auth: { users, caller: callerOf(claim), wall: tickets.wall, tokenTtlMs: tickets.ttlMs },
@@ -280,7 +289,7 @@ export class Reads {
         const isShown = withAuthor && seesAuthors(state.ledger.users, callerOf(claim));
         return originOfRevision(log, state.ledger.watermark.index, write, isShown);
       },
-      hold: () => versions.holds.add(revision, clock.monotonic()),
+      hold,
       decide: <Result>(run: (keys: KeyState) => Result) =>
         decideAt(this.#parts, revision, ({ keys }) => run(keys)),
     });

@@ -5,27 +5,17 @@ import type { Entry, StoredKeys } from '../../model/operations/key-state.js';
 import type { KeyValue } from '../../model/operations/key-value.js';
 import type {
   EncodedPage,
+  EncodedPageOptions,
   KeyVersion,
   Page,
   PageOptions,
   StateKeys,
 } from '../../model/operations/state-read.js';
-import type { Figures, Ticket } from './version-figures.js';
-import { damaged, keyOf, type Located, type Purpose, type VersionStore } from './version-store.js';
+import { encodedPage, type ListedState } from './encoded-page.js';
+import type { Figures } from './version-figures.js';
+import { keyOf, type Located, type Purpose, type VersionStore } from './version-store.js';
 
 type Objects = readonly (readonly [key: Uint8Array, object: KeyValue])[];
-
-/** The records of an encoded page in their order, and the versions of those that the cache lacks. */
-interface PageRecords {
-  readonly tickets: Ticket[];
-  readonly sizes: number[];
-  readonly missing: Located[];
-}
-
-/** Field 2 of a message, with a length: the `kvs` of etcd's RangeResponse. */
-const kvsTag = 0x12;
-/** Values that an encoded page reads from the disk. Each read takes far more memory than a small value. */
-const missesMax = 1_024;
 
 /**
  * The keys at one committed revision (R20). Each method finds its versions and starts its loads in the turn of the call, so its
@@ -34,8 +24,15 @@ const missesMax = 1_024;
 export class StoredState implements StateKeys {
   readonly revision: number;
   readonly #store: VersionStore;
+  readonly #pause: ListedState['pause'];
 
-  constructor(store: VersionStore, revision: number) {
+  /** @param pause between the turns in which a long list is measured */
+  constructor(
+    store: VersionStore,
+    revision: number,
+    pause: ListedState['pause'] = async () => undefined,
+  ) {
+    this.#pause = pause;
     this.#store = store;
     this.revision = revision;
   }
@@ -68,35 +65,13 @@ export class StoredState implements StateKeys {
     return { found, keys: located.length, next: next === undefined ? undefined : keyOf(next) };
   }
 
-  async encodedPage(
+  encodedPage(
     range: KeyRange,
-    { limit, bytesMax, reverse = false }: PageOptions,
+    options: EncodedPageOptions,
     totalKeys: number,
   ): Promise<EncodedPage> {
-    const store = this.#store;
-    const records: PageRecords = { tickets: [], sizes: [], missing: [] };
-    const { tickets, sizes, missing } = records;
-    let next: string | undefined;
-    let [pageBytes, totalBytes, keys] = [0, 0, 0];
-    store.index.scan(namesOf(range), this.revision, reverse, (found) => {
-      const { version } = found;
-      const bytes = fieldBytes(version.bytes);
-      if (keys < limit && pageBytes < bytesMax && missing.length < missesMax) {
-        tickets.push(version.ticket);
-        sizes.push(version.bytes);
-        pageBytes += bytes;
-        if (!store.isCached(version.ticket)) missing.push([found.name, version.copy()]);
-      } else next ??= found.name;
-      if (keys < totalKeys) totalBytes += bytes;
-      keys += 1;
-      return next === undefined || keys < totalKeys;
-    });
-    return {
-      found: await this.#encode(records, pageBytes),
-      keys: sizes.length,
-      next: next === undefined ? undefined : keyOf(next),
-      totalBytes,
-    };
+    const state = { store: this.#store, revision: this.revision, pause: this.#pause };
+    return encodedPage(state, range, options, totalKeys);
   }
 
   /** The writes of a key through a revision, newest first, back to the state at which history begins. */
@@ -122,26 +97,6 @@ export class StoredState implements StateKeys {
       if (revision <= historyFrom) break;
     }
     return { versions: await Promise.all(versions), more };
-  }
-
-  async #encode({ tickets, sizes, missing }: PageRecords, pageBytes: number): Promise<Buffer> {
-    const store = this.#store;
-    const page = Buffer.allocUnsafe(pageBytes);
-    const gaps: Uint8Array[] = [];
-    let end = 0;
-    for (let place = 0; place < sizes.length; place += 1) {
-      const bytes = sizes[place] as number;
-      const at = writeFieldHead(page, end, bytes);
-      end = at + bytes;
-      const cached = store.cachedRecord(tickets[place] as Ticket, 0, bytes);
-      if (cached !== undefined) page.set(cached, at);
-      else gaps.push(page.subarray(at, end));
-    }
-    await store.load(missing, 'list', (record, entry, at) => {
-      if (record.length === gaps[at]?.length) gaps[at].set(record);
-      else throw damaged(missing[at]?.[0] ?? '', entry, 'has another size than it had');
-    });
-    return page;
   }
 }
 
@@ -224,22 +179,6 @@ export class DecisionState implements StoredKeys {
     this.#missing.set(name, version.copy());
     return version.describe();
   }
-}
-
-function fieldBytes(length: number): number {
-  let bytes = 2 + length;
-  for (let rest = length >>> 7; rest > 0; rest >>>= 7) bytes += 1;
-  return bytes;
-}
-
-/** Returns the offset of the content. */
-function writeFieldHead(target: Uint8Array, offset: number, length: number): number {
-  let at = offset;
-  target[at] = kvsTag;
-  let rest = length;
-  for (at += 1; rest > 0x7f; at += 1, rest >>>= 7) target[at] = (rest & 0x7f) | 0x80;
-  target[at] = rest;
-  return at + 1;
 }
 
 /** Keys and bytes that a walk over a whole state reads at a time. */

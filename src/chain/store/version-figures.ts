@@ -160,7 +160,7 @@ export class FiguresReader {
 }
 
 /** @param value a safe integer, not negative */
-function writeVarint(target: Uint8Array, offset: number, value: number): number {
+export function writeVarint(target: Uint8Array, offset: number, value: number): number {
   let at = offset;
   let rest = value;
   for (; rest > 0x7fffffff; rest = Math.floor(rest / 0x80)) target[at++] = (rest % 0x80) | 0x80;

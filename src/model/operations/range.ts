@@ -38,6 +38,11 @@ export const range: ReadOperation<'range'> = {
     if (token !== undefined && !isIn(namesOf(keyRangeOf(request)), toMapKey(token.next))) {
       return badRequest('page', 'the page is of another range: begin again without it');
     }
+    if (request.bounds !== undefined && request.encodedLimit === undefined)
+      return badRequest(
+        'bounds',
+        'only an encoded page has bounds: set encoded_limit, or leave them out',
+      );
     return validateKeys(request, limits) ?? validateMember(node);
   },
   plan: (request) => ({
@@ -68,7 +73,7 @@ async function pageAt(
   state: StateView,
   token: PageToken | undefined,
 ): Promise<Omit<RangeResponse, 'served'>> {
-  const { keysOnly, descending: reverse, encodedLimit } = request;
+  const { keysOnly, descending: reverse, encodedLimit, bounds } = request;
   const keys = rangeOf(request, token?.next);
   const limit = Math.min(request.limit === 0 ? limitDefault : request.limit, limitMax);
   const options = { limit, bytesMax: pageBytesMax, reverse, keysOnly };
@@ -78,14 +83,19 @@ async function pageAt(
     const page = next && { revision, next, cluster: clusterOf(state), count: 0 };
     return page === undefined ? noBytes : PageToken.encode(page).finish();
   };
-  if (encodedLimit === undefined || keysOnly) {
+  if (encodedLimit === undefined) {
     const { found, next } = await state.page(keys, options);
     const withSize = request.hold === true || request.sizes === true;
     const entries = found.map(([key, object]) => entryOf(key, object, withSize));
     return { entries, revision, count, page: tokenFor(next) };
   }
-  const page = await state.encodedPage(keys, options, encodedLimit);
-  const encoded = { kvs: page.found, keys: page.keys, totalBytes: page.totalBytes };
+  const page = await state.encodedPage(keys, { ...options, bounds }, encodedLimit);
+  const encoded = {
+    kvs: page.found,
+    keys: page.keys,
+    totalBytes: page.totalBytes,
+    withinBounds: bounds && page.totalKeys,
+  };
   return { entries: [], encoded, revision, count, page: tokenFor(page.next) };
 }
 

@@ -1,3 +1,4 @@
+import type { RevisionBounds } from '../../gen/keychaindb/v1/kv.js';
 import type { Users } from '../auth/users.js';
 import type { Origin } from './author.js';
 import type { KeyRange } from './key-range.js';
@@ -54,7 +55,11 @@ export interface StateKeys {
     range: KeyRange,
     options: PageOptions,
   ): Promise<Page<readonly (readonly [key: Uint8Array, object: KeyValue])[]>>;
-  encodedPage(range: KeyRange, options: PageOptions, totalKeys: number): Promise<EncodedPage>;
+  encodedPage(
+    range: KeyRange,
+    options: EncodedPageOptions,
+    totalKeys: number,
+  ): Promise<EncodedPage>;
   /** The number of keys in a range. */
   count(range: KeyRange): number;
   /** The writes of a key through a revision, newest first, as far back as history goes. */
@@ -85,4 +90,23 @@ export interface Page<Found> {
 export interface EncodedPage extends Page<Uint8Array> {
   /** Of the first `totalKeys` keys of the range, in this page and later ones. */
   readonly totalBytes: number;
+  /** Keys that were looked at for this. With `bounds`, it is one more than were asked for if the range has that many. */
+  readonly totalKeys: number;
+}
+
+export interface EncodedPageOptions extends PageOptions {
+  /** Keys outside are left out. The page may then be empty, and still not be the last one. */
+  readonly bounds?: RevisionBounds | undefined;
+}
+
+export function isWithinBounds(
+  { minRevision, maxRevision, minCreateRevision, maxCreateRevision }: RevisionBounds,
+  { revision, createRevision }: { readonly revision: number; readonly createRevision: number },
+): boolean {
+  return (
+    revision >= minRevision &&
+    createRevision >= minCreateRevision &&
+    (maxRevision === 0 || revision <= maxRevision) &&
+    (maxCreateRevision === 0 || createRevision <= maxCreateRevision)
+  );
 }

@@ -4,46 +4,81 @@ import { EtcdCall, type EtcdContext } from '../../../src/api/etcd/call.js';
 import { lengthOf, type Piece, partsOf } from '../../../src/api/etcd/encoded.js';
 import { range } from '../../../src/api/etcd/range.js';
 import { shown } from '../../../src/api/etcd/range-plan.js';
-import { entryBytes, reservedKeysMax, SortMemory } from '../../../src/api/etcd/sort-memory.js';
+import { entryBytes, SortMemory } from '../../../src/api/etcd/sort-memory.js';
 import { noBytes } from '../../../src/base/bytes.js';
 import type { ProcessUsage } from '../../../src/base/process-usage.js';
+import { StoredState } from '../../../src/chain/store/stored-state.js';
+import { Figures } from '../../../src/chain/store/version-figures.js';
+import { VersionStore } from '../../../src/chain/store/version-store.js';
 import {
   RangeRequest_SortOrder as Order,
   RangeRequest,
   RangeResponse,
   RangeRequest_SortTarget as Target,
 } from '../../../src/gen/etcdserverpb/kv.js';
-import type { RangeRequest as PageRequest } from '../../../src/gen/keychaindb/v1/kv.js';
+import { type RangeRequest as PageRequest, Served } from '../../../src/gen/keychaindb/v1/kv.js';
+import { openLog } from '../../../src/log/open-log.js';
+import type { StateRead } from '../../../src/model/operations/operation.js';
+import { range as rangeOperation } from '../../../src/model/operations/range.js';
+import type { StateView } from '../../../src/model/operations/state-read.js';
 import { type Connection, PlainCall } from '../../../src/rpc/call.js';
 import type { Reservation } from '../../../src/rpc/response-budget.js';
+import { MemoryEngine } from '../../../tools/lab/base/memory-engine.js';
 import { ManualClock } from '../../support/manual-clock.js';
 
 /* Lists that select more keys than a call may keep. */
 
 const count = 50_000;
+const leases = [1n, 2n ** 28n - 1n, 2n ** 28n, 2n ** 32n, 2n ** 63n - 1n, 2n ** 64n - 1n].map(
+  String,
+);
 /** From key 25,000 on, only every 100th key is newer than revision 2, and none of the last 10,000 but one. */
 const stored = Array.from({ length: count }, (_, at) => ({
   key: Buffer.from(`${at}`.padStart(5, '0')),
   value: Buffer.alloc(at % 7, at),
   revision: at < 25_000 || (at < 40_000 && at % 100 === 0) || at === count - 1 ? 3 + at : 2,
   createRevision: 2,
-  version: 1,
+  version: 1 + (at % 300),
+  lease: leases[at % 11],
 }));
 
-/** The page token is the number of keys that were read. */
-function pageOf({ from, page, limit, descending, keysOnly, revision, held }: PageRequest) {
+const { log, records } = await openLog({
+  engine: new MemoryEngine(),
+  fatal: (error) => t.fail(String(error)),
+});
+const store = new VersionStore({ log, records }, { cacheBytes: 64 << 20 });
+for (const each of stored.toSorted((a, b) => a.revision - b.revision))
+  store.commit(each.key, { ...each, index: each.revision, replaced: undefined });
+let pauses = 0;
+
+/** Which of the requests of a call a node before 0.6.0 answers. */
+type IsOlder = (request: number) => boolean;
+
+async function pageOf(asked: PageRequest, isOlder: boolean) {
+  const { page, held, revision, keysOnly, encodedLimit } = asked;
   assert(page.length === 0 || (held && revision === 2 * count), 'later pages read the held state');
-  const first = Number(`${page.length > 0 ? page : from}`);
-  const entries = (descending ? stored.toReversed() : stored)
-    .slice(first, first + limit)
-    .map((each) => (keysOnly ? { ...each, value: noBytes, valueBytes: each.value.length } : each));
-  const next = first + limit < count ? Buffer.from(`${first + limit}`) : noBytes;
-  return { entries, revision: 2 * count, count, page: next };
+  const understood = {
+    ...asked,
+    bounds: undefined,
+    encodedLimit: keysOnly ? undefined : encodedLimit,
+  };
+  const state = new StoredState(store, 2 * count, async () => {
+    pauses += 1;
+  });
+  const view = Object.assign(state, { clusterId: Buffer.alloc(16), hold: () => undefined });
+  const plan = rangeOperation.plan(isOlder ? understood : asked) as StateRead;
+  return plan.answer(view as unknown as StateView, Served.decode(noBytes));
 }
 
-function ask(asked: Partial<RangeRequest>, sorts = new SortMemory(undefined), onlyReads = true) {
+function ask(
+  asked: Partial<RangeRequest>,
+  sorts = new SortMemory(undefined),
+  onlyReads = true,
+  isOlder: IsOlder = () => false,
+) {
+  let requests = 0;
   const execute = async ({ operation }: { operation: { value: PageRequest } }) => ({
-    result: { $case: 'range', value: pageOf(operation.value) },
+    result: await pageOf(operation.value, isOlder(requests++)),
   });
   const clock = new ManualClock();
   const context = { handler: { execute }, clock, sorts, memberId: '1', view: () => undefined };
@@ -64,24 +99,57 @@ const inKeyOrder: readonly Partial<RangeRequest>[] = [
   { minModRevision: 3, maxModRevision: 17_410, limit: 17_408 },
   { minModRevision: 3, limit: 25_150 },
   { minModRevision: 3, limit: 25_151, keysOnly: true },
+  { minModRevision: 50_000 },
+  { minModRevision: 3, maxModRevision: 9, sortOrder: Order.DESCEND, keysOnly: true },
+  { maxCreateRevision: -1 },
+  { minCreateRevision: -1, maxCreateRevision: 2, limit: 5 },
 ];
 
+const nodes: Readonly<Record<string, IsOlder>> = {
+  'its node': () => false,
+  'an older node': () => true,
+  'an older node after the first page': (request) => request > 0,
+};
+
 for (const asked of inKeyOrder) {
-  t.test(`a list with ${JSON.stringify(asked)} keeps only its beginning`, async (t) => {
-    const { call, request, answer } = ask(asked);
-    const pieces = await answer;
-    t.ok(call.kept.keys > reservedKeysMax && call.kept.keys < 25_000, `${call.kept.keys} keys`);
-    const parts: Uint8Array[] = [];
-    for await (const part of partsOf(pieces)) parts.push(part);
-    t.equal(lengthOf(parts), lengthOf(pieces), 'the length was known');
-    const entries = asked.sortOrder === Order.DESCEND ? stored.toReversed() : stored;
-    const found = RangeResponse.decode(Buffer.concat(parts));
-    const expected = { header: found.header, ...shown(request, entries, count) };
-    const bytesOf = (each: RangeResponse) => Buffer.from(RangeResponse.encode(each).finish());
-    t.same([found.kvs.length, found.more], [expected.kvs.length, expected.more]);
-    t.ok(bytesOf(found).equals(bytesOf(expected)));
+  t.test(`a list with ${JSON.stringify(asked)}`, async (t) => {
+    for (const [who, isOlder] of Object.entries(nodes)) {
+      const { call, request, answer } = ask(asked, undefined, true, isOlder);
+      const pieces = await answer;
+      if (!isOlder(0)) t.equal(call.kept.keys, 0, 'no key is kept as an object');
+      const parts: Uint8Array[] = [];
+      for await (const part of partsOf(pieces)) parts.push(part);
+      t.equal(lengthOf(parts), lengthOf(pieces), 'the length was known');
+      const entries = asked.sortOrder === Order.DESCEND ? stored.toReversed() : stored;
+      const found = RangeResponse.decode(Buffer.concat(parts));
+      const expected = { header: found.header, ...shown(request, entries, count) };
+      const bytesOf = (each: RangeResponse) => Buffer.from(RangeResponse.encode(each).finish());
+      t.same([found.kvs.length, found.more], [expected.kvs.length, expected.more]);
+      t.ok(bytesOf(found).equals(bytesOf(expected)), `from ${who}`);
+    }
   });
 }
+
+t.test('a node measures a long list in several turns', async (t) => {
+  pauses = 0;
+  await ask({ keysOnly: true }).answer;
+  t.equal(pauses, 1);
+});
+
+t.test('a list without values or with bounds refuses a damaged version', async (t) => {
+  const damaged = new VersionStore({ log, records }, { cacheBytes: 0 });
+  damaged.index.add('k', Object.assign(new Figures(), { revision: 2, entry: 1, version: 1 }));
+  const bounds = { minRevision: 3, maxRevision: 0, minCreateRevision: 0, maxCreateRevision: 0 };
+  for (const options of [{ keysOnly: true }, { bounds }]) {
+    const all = { from: noBytes, to: undefined };
+    const page = new StoredState(damaged, 2).encodedPage(
+      all,
+      { limit: 9, bytesMax: 99, ...options },
+      0,
+    );
+    await t.rejects(page, /is damaged/);
+  }
+});
 
 const newestFirst = { sortTarget: Target.MOD, sortOrder: Order.DESCEND };
 

@@ -134,6 +134,10 @@ export interface RangeRequest {
   readonly sizes?:
     | boolean
     | undefined;
+  /** With `encoded_limit`: leave out the keys outside. `count` still has them. Releases before 0.6.0 ignore this. */
+  readonly bounds?:
+    | RevisionBounds
+    | undefined;
   /** Set `time` in the response. */
   readonly withTime?: boolean | undefined;
 }
@@ -164,6 +168,16 @@ export interface EncodedEntries {
   readonly keys: number;
   /** Of `kvs` in this page and the next ones, for `encoded_limit` keys. */
   readonly totalBytes: number;
+  /** Set if the node has obeyed `bounds`: the keys within them from this page on, up to one more than `encoded_limit`. */
+  readonly withinBounds?: number | undefined;
+}
+
+/** Each bound belongs to the allowed revisions. 0: there is none. */
+export interface RevisionBounds {
+  readonly minRevision: number;
+  readonly maxRevision: number;
+  readonly minCreateRevision: number;
+  readonly maxCreateRevision: number;
 }
 
 export interface RangeEntry {
@@ -1295,6 +1309,7 @@ function createBaseRangeRequest(): RangeRequest {
     held: undefined,
     findTime: undefined,
     sizes: undefined,
+    bounds: undefined,
     withTime: undefined,
   };
 }
@@ -1348,6 +1363,9 @@ export const RangeRequest: MessageFns<RangeRequest> = {
     }
     if (message.sizes !== undefined) {
       writer.bool(128, message.sizes);
+    }
+    if (message.bounds !== undefined) {
+      RevisionBounds.encode(message.bounds, writer.fork(138)).join();
     }
     if (message.withTime !== undefined) {
       writer.bool(160, message.withTime);
@@ -1494,6 +1512,14 @@ export const RangeRequest: MessageFns<RangeRequest> = {
             }
 
             message.sizes = reader.bool();
+            continue;
+          }
+          case 17: {
+            if (tag !== 138) {
+              break;
+            }
+
+            message.bounds = RevisionBounds.decode(reader, reader.uint32());
             continue;
           }
           case 20: {
@@ -1650,7 +1676,7 @@ export const RangeResponse: MessageFns<RangeResponse> = {
 };
 
 function createBaseEncodedEntries(): EncodedEntries {
-  return { kvs: noBytes, keys: 0, totalBytes: 0 };
+  return { kvs: noBytes, keys: 0, totalBytes: 0, withinBounds: undefined };
 }
 
 export const EncodedEntries: MessageFns<EncodedEntries> = {
@@ -1663,6 +1689,9 @@ export const EncodedEntries: MessageFns<EncodedEntries> = {
     }
     if (message.totalBytes !== 0) {
       writer.uint64(24, message.totalBytes);
+    }
+    if (message.withinBounds !== undefined) {
+      writer.uint64(32, message.withinBounds);
     }
     return writer;
   },
@@ -1702,6 +1731,93 @@ export const EncodedEntries: MessageFns<EncodedEntries> = {
             }
 
             message.totalBytes = reader.uint64Number();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.withinBounds = reader.uint64Number();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseRevisionBounds(): RevisionBounds {
+  return { minRevision: 0, maxRevision: 0, minCreateRevision: 0, maxCreateRevision: 0 };
+}
+
+export const RevisionBounds: MessageFns<RevisionBounds> = {
+  encode(message: RevisionBounds, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.minRevision !== 0) {
+      writer.uint64(8, message.minRevision);
+    }
+    if (message.maxRevision !== 0) {
+      writer.uint64(16, message.maxRevision);
+    }
+    if (message.minCreateRevision !== 0) {
+      writer.uint64(24, message.minCreateRevision);
+    }
+    if (message.maxCreateRevision !== 0) {
+      writer.uint64(32, message.maxCreateRevision);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RevisionBounds {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRevisionBounds() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.minRevision = reader.uint64Number();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.maxRevision = reader.uint64Number();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.minCreateRevision = reader.uint64Number();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.maxCreateRevision = reader.uint64Number();
             continue;
           }
         }

@@ -30,20 +30,6 @@ export const load: readonly Mutant[] = [
     '',
   ),
   one(
-    'load: a list of keys alone keeps all of them',
-    'memory budget',
-    'api/etcd/selection.ts',
-    ' || weightOf(this.entries) > this.#freeKeys',
-    '',
-  ),
-  one(
-    'load: the second pass of a list ignores the limit',
-    'memory budget',
-    'api/etcd/selection.ts',
-    'left = Math.min(passing, limit)',
-    'left = passing',
-  ),
-  one(
     'load: each sort may take the memory of all',
     'memory budget',
     'api/etcd/sort-memory.ts',

@@ -3,7 +3,10 @@ import { type Mutant, one } from './mutant.js';
 const atOnce = (name: string, rule: string, file: string, find: string, put: string): Mutant =>
   one(`read at once: ${name}`, rule, `${file}.ts`, find, put);
 
-/** Each condition for answering a read in the turn of its arrival. */
+const ofList = (name: string, file: string, find: string, put: string): Mutant =>
+  one(`list: ${name}`, 'R20', `${file}.ts`, find, put);
+
+/** Each condition for answering a read in the turn of its arrival, and the encoding of lists at a node. */
 export const reads: readonly Mutant[] = [
   atOnce(
     'a dirty key',
@@ -130,5 +133,35 @@ export const reads: readonly Mutant[] = [
     'api/etcd/methods',
     'rangeNow(call, checked(request as RangeRequest))',
     'rangeNow(call, request as RangeRequest)',
+  ),
+  ofList(
+    'an older node is trusted with the bounds',
+    'api/etcd/legacy',
+    'page.encoded?.withinBounds !== undefined',
+    'page.revision > 0',
+  ),
+  ofList(
+    'nobody looks beyond the limit of a filtered list',
+    'chain/store/encoded-page',
+    'totalKeys > 0 ? 1 : 0',
+    'totalKeys > 0 ? 0 : 0',
+  ),
+  ofList(
+    'a reverse list lacks a key in its length',
+    'chain/store/encoded-page',
+    'to: keyAfter(from)',
+    'to: from ?? keyAfter(from)',
+  ),
+  ofList(
+    'all keys are measured in one turn',
+    'chain/store/encoded-page',
+    'if (from !== next) await state.pause();',
+    '',
+  ),
+  ofList(
+    'a damaged version is listed without its value',
+    'chain/store/encoded-page',
+    'version.isDamaged && (keysOnly ||',
+    'version.isDamaged && (reverse ||',
   ),
 ];

@@ -204,8 +204,8 @@ export const serving: readonly Mutant[] = [
     'a list that ends at its limit promises more keys',
     'etcd’s API',
     'api/etcd/range.ts',
-    'const more = limit > 0 && count > limit;',
-    'const more = limit > 0 && count >= limit;',
+    'const more = limit > 0 && withinBounds > limit;',
+    'const more = limit > 0 && withinBounds >= limit;',
   ),
   one(
     'a call of etcd loses its token',
