@@ -50,7 +50,7 @@ export async function findKey(
   try {
     return present(await call.run('get', getOf(key, revision, local), withinMs));
   } catch (thrown) {
-    return absent(KeychainError.from(thrown));
+    return absent(thrown);
   }
 }
 
@@ -79,10 +79,11 @@ function present(object: GetResponse): FoundKey {
   return { object, revision: object.served?.revision ?? 0 };
 }
 
-/** Throws every other error. */
-function absent(error: KeychainError): FoundKey {
-  if (error.reason !== 'KEY_NOT_FOUND') throw error;
-  return { object: undefined, revision: Number(error.metadata['revision'] ?? 0) };
+/** Throws every other error as it is: the budget looks for LacksMemory. */
+function absent(thrown: unknown): FoundKey {
+  const { reason, metadata } = KeychainError.from(thrown);
+  if (reason !== 'KEY_NOT_FOUND') throw thrown;
+  return { object: undefined, revision: Number(metadata['revision'] ?? 0) };
 }
 
 export function newestState(
