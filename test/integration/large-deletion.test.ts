@@ -64,7 +64,7 @@ t.test('the log tools and a restore replay it', async (t) => {
   await lab.kill(server, 'SIGTERM');
   await t.resolves(runVerb('log', 'verify', join(dataDir, 'node')));
   const { stdout } = await runVerb('log', 'history', join(dataDir, 'node'), 'k/0001');
-  t.match(stdout.trim().split('\n').slice(1), [/ put /, / txn /]);
+  t.match(stdout.trim().split('\n').slice(1), [/ put /, / delete /]);
   const restored = await restoredLab(file, join(dir, 'restored'), 1, ['--continue-from', dataDir]);
   t.teardown(() => restored.stop());
   t.same(await stateAt(restored.client()), state);

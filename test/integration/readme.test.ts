@@ -93,9 +93,10 @@ async function startRestored(t: Test, command: string): Promise<void> {
   );
 }
 
-/** A line without what differs from run to run: the order of the servers, ports, times, ids, and the drawing of a trace. */
+/** A line without what differs from run to run: the order of the servers, ports, times, ids, the author's user, and the drawing of a trace. */
 function lasting(line: string): string {
   return line
+    .replace('root at ', '')
     .replaceAll(/server-\d|127\.0\.0\.1:\d+|[\d.]+ [mµ]?s\b|[\da-f]{32}|[\d-]{10}T[\d:.]+Z/g, '*')
     .replaceAll(/[\s\u2500-\u259f]+/g, ' ')
     .trim();

@@ -5,7 +5,7 @@ import { writeSampleLog } from '../../tools/lab/samples/sample-log.js';
 import { exportTrace } from '../../tools/log/export.js';
 import { Progress } from '../../tools/log/progress.js';
 import { replay } from '../../tools/log/replay.js';
-import { compared, dropBeginning, verified } from './support.js';
+import { compared, dropBeginning, historyOf, replayed, verified } from './support.js';
 
 /* The verbs of `keychaindb log` on a log that has lost its beginning. */
 
@@ -43,6 +43,18 @@ t.test('diff still finds a key that differs', async (t) => {
   const { code, stdout } = await compared(dir, other);
   t.equal(code, 6);
   t.match(stdout, /the states differ in \d+ of \d+ keys/);
+});
+
+t.test('a compacted history says where it begins, and where the rest is', async (t) => {
+  const { stderr } = await historyOf(dir, 'key/1');
+  t.match(
+    stderr,
+    /compacted: it has the changes after revision 420, from 2026-\S+ on\. .*--archive/,
+  );
+  t.match(await replayed(dir, { toRevision: 10 }), {
+    reason: 'REVISION_NOT_FOUND',
+    message: /begins at revision 420.*--archive/,
+  });
 });
 
 t.test('export says where the log begins', async (t) => {

@@ -50,7 +50,7 @@ async function said(verb: (io: LogIo) => Promise<number>): Promise<Said> {
 
 type Output = { readonly output?: 'table' | 'json' };
 
-export function dumped(dir: string, flags: FilterFlags & Output & { skipDamaged?: boolean } = {}) {
+export function dumped(dir: string, flags: Partial<Parameters<typeof dump>[1]> = {}) {
   const all = { follow: false, skipDamaged: false, output: 'json', ...flags } as const;
   return said((io) => dump(dir, all, io));
 }

@@ -55,7 +55,7 @@ t.test('dump prints every entry, as one object a line and as a table', async (t)
   });
   t.match(entries[9], { type: 'delete', existed: Boolean, replaced: undefined });
   const table = (await dumped(sample, { output: 'table' })).stdout.split('\n');
-  t.match(table[0], /^INDEX +REVISION +EPOCH +TIME +TYPE +KEY +WHAT +REQUEST$/);
+  t.match(table[0], /^INDEX +REVISION +EPOCH +TIME +TYPE +KEY +WHAT +BY +REQUEST$/);
   t.match(table[1], /^1 +1 +1 +2026-09-21T14:13:20.001Z +put +key\/\d+ +value 1 +0202/);
   t.equal(table.length, 502);
 });
@@ -158,7 +158,7 @@ t.test('leases are shown, and verify compares them with the log', async (t) => {
   ]);
   const table = (await dumped(dir, { from: 501, output: 'table' })).stdout;
   t.match(table, /^501 .* lease-granted +lease=9223372036854775807 ttlSeconds=10$/m);
-  t.match(table, /^503 .* lease-ended +owned +delete$/m);
+  t.match(table, /^503 .* lease-ended +owned +delete +lease 9223372036854775807 expired$/m);
   t.equal((await verified(dir)).code, 0);
   // The store says that the put is committed, and has neither the object nor the lease.
   const { log: store, records } = await openForWriting(dir);
@@ -332,10 +332,10 @@ t.test('bisect finds the first entry after which a command fails', async (t) => 
 t.test('bisect that has nothing to find, or a check that can’t be run, says so', async (t) => {
   const passes = await bisected(sample, { check: 'true' });
   t.equal(passes.reason, 'CONDITION_FAILED');
-  t.match(passes.message, /passes at entry 500 too/);
+  t.match(passes.message, /passes at entry 500 \(revision 500\) too/);
   const fails = await bisected(sample, { check: 'false' });
   t.equal(fails.reason, 'CONDITION_FAILED');
-  t.match(fails.message, /fails at entry 0 already/);
+  t.match(fails.message, /fails at entry 0 \(revision 1\) already/);
   const turned = await bisected(sample, { check: 'true', from: 5, until: 3 });
   t.match(turned, { reason: 'BAD_REQUEST', message: '--from: 5 lies behind --until, 3' });
   const none = await bisected(sample, { check: 'no-such-command-here' });

@@ -6,7 +6,7 @@ import t from 'tap';
 import { main } from '../../tools/lab/processes/cluster.js';
 import { writeLedgerSample } from '../../tools/lab/samples/ledger-sample.js';
 
-/* docs/log-tools.md shows the real output of the commands. */
+/* docs/log-tools.md shows the real output of the commands. test/integration/incident.test.ts runs its first section. */
 
 const text = readFileSync(
   fileURLToPath(new URL('../../../docs/log-tools.md', import.meta.url)),
@@ -40,7 +40,7 @@ t.test('the commands of the walk-through print what it shows', async (t) => {
   const dir = t.testdir();
   await writeLedgerSample(join(dir, 'node-1'));
   cpSync(join(dir, 'node-1'), join(dir, 'node-2'), { recursive: true });
-  const samples = samplesOf(text);
+  const samples = samplesOf(text.slice(text.indexOf('## Find one bad write')));
   t.ok(samples.length >= 5);
   for (const { command, output } of samples) {
     const printed = await shell(command, dir);

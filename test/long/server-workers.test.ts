@@ -1,3 +1,4 @@
+import { Agent } from 'node:http';
 import t from 'tap';
 import type { StatusReport } from '../../src/api/status/report.js';
 import { until } from '../../tools/lab/base/until.js';
@@ -34,6 +35,18 @@ t.test('each worker answers from the node of its own server', async (t) => {
   for (let n = 0; n < 4; n += 1) seen.add((await readTraced()).join());
   t.same([...seen].sort(), ['server-1,server-1/1', 'server-1,server-1/2']);
   t.match(await client.get('key'), { served: { node: 'server-1' } }, 'over gRPC, too');
+});
+
+t.test("a write through a worker names its client's address", async (t) => {
+  const agent = new Agent({ localAddress: '127.0.0.22' });
+  const request = {
+    method: 'PUT',
+    body: 'v',
+    headers: { 'content-type': 'application/octet-stream' },
+  };
+  await ask(server.grpc, '/v1/keys/authored', { ...request, agent });
+  const { versions } = await client.history('authored', { withAuthor: true });
+  t.equal(versions[0]?.author?.address, '127.0.0.22');
 });
 
 t.test('metrics are those of the whole server', async (t) => {

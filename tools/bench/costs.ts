@@ -1,4 +1,4 @@
-/* What three servers cost beside etcd, and what TLS, tracing and workers cost beside servers without them. */
+/* What three servers cost beside etcd, and what TLS, tracing, authors and workers cost beside servers without them. */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -19,6 +19,7 @@ const measurements: Readonly<Record<string, (settings: Settings) => Promise<void
   idle,
   tls,
   tracing,
+  authors,
   workers,
 };
 
@@ -110,6 +111,15 @@ async function tracing(settings: Settings): Promise<void> {
     print(`${load} with 1 % traced, /s`, 'no tracing', compare(rounds, 'perSecond'), '≥ 0.97');
   }
   if (exports === 0) throw new Error('the collector got no spans, so these figures say nothing');
+}
+
+async function authors(settings: Settings): Promise<void> {
+  const clusters = await filledPair([{}, { flags: ['--authors=false'] }], settings);
+  for (const load of ['put:16', 'put:128']) {
+    const rounds = await roundsOf(clusters, load, keysOf(settings), settings);
+    print(`${load} with authors, /s`, 'no authors', compare(rounds, 'perSecond'), '≥ 0.97');
+    print('CPU of each, µs', 'no authors', compare(rounds, 'cpuMicros'), '≤ 1.03');
+  }
 }
 
 async function workers(settings: Settings): Promise<void> {

@@ -73,9 +73,17 @@ export class ArchiveLog implements LogSource {
   /** From a snapshot that leads to `until`: the oldest one if each step is shown, else the newest. */
   static async forReplay(
     url: string,
-    flags: ArchiveLogFlags & { readonly step: boolean },
+    flags: ArchiveLogFlags & {
+      readonly step: boolean;
+      readonly toRevision?: number;
+      readonly toTime?: number;
+    },
   ): Promise<ArchiveLog> {
-    const { timeline, snapshots } = locate(await timelinesAt(url, flags), { index: flags.until });
+    const { timeline, snapshots } = locate(await timelinesAt(url, flags), {
+      index: flags.until,
+      revision: flags.toRevision,
+      time: flags.toTime,
+    });
     const snapshot = (flags.step && snapshots.at(-1)) || snapshots[0];
     const link = await readSnapshotLink(timeline.archive, snapshot);
     const { generation, index } = link;
@@ -90,7 +98,11 @@ export class ArchiveLog implements LogSource {
   }
 
   tellStart(say: (text: string) => void): void {
-    if (this.start.index > 0) say(`the archived log begins after entry ${this.start.index}`);
+    const [first] = this.#timeline.snapshots;
+    const snapshot =
+      first === undefined ? '' : `, and its oldest snapshot has ${this.#timeline.textOf(first)}`;
+    if (this.start.index > 0)
+      say(`the archived log begins after entry ${this.start.index}${snapshot}`);
   }
 
   async lastIndex(): Promise<number> {

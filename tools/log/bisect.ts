@@ -6,7 +6,7 @@ import type { Envelope } from '../../src/gen/keychaindb/v1/log.js';
 import { entryHeader, entryObject, entryRow, viewOf } from './entry.js';
 import { badFlag, filterOf } from './filter.js';
 import { LogFolder } from './folder.js';
-import { fold, missing, watermarkOf } from './replay.js';
+import { fold, foldTo, missing, wantedKey, watermarkOf } from './replay.js';
 import { type LogState, type StateChange, stateOf } from './state.js';
 import type { LogIo } from './verb.js';
 
@@ -17,6 +17,11 @@ export interface BisectFlags {
   readonly from: number;
   /** The state after this entry fails. */
   readonly until?: number;
+  /** The same by revisions, and by milliseconds since 1970. */
+  readonly fromRevision?: number;
+  readonly toRevision?: number;
+  readonly fromTime?: number;
+  readonly toTime?: number;
   /** The part of the state that the check gets. */
   readonly key?: Uint8Array;
   readonly prefix?: Uint8Array;
@@ -34,7 +39,7 @@ export async function bisect(dir: string, flags: BisectFlags, io: LogIo): Promis
   const passes = async (state: LogState): Promise<boolean> => {
     checks += 1;
     const passed = await check(flags, state.json(filter.name));
-    io.say(`entry ${state.at.index}: the check ${passed ? 'passes' : 'fails'}`);
+    io.say(`${placeOf(state)}: the check ${passed ? 'passes' : 'fails'}`);
     return passed;
   };
   const committed = (await watermarkOf(folder))?.index ?? (await folder.lastIndex());
@@ -43,17 +48,25 @@ export async function bisect(dir: string, flags: BisectFlags, io: LogIo): Promis
   let good = await stateOf(folder, { keepsValues: true });
   // Without --from: the first state that is known.
   const from = flags.from === 0 ? good.at.index : flags.from;
-  await fold(folder, good, from, io);
+  const begin = { revision: flags.fromRevision, time: flags.fromTime };
+  const isNamed = (begin.revision ?? begin.time) !== undefined;
+  await foldTo(folder, good, { ...begin, until: isNamed ? until : from }, io);
   if (good.at.index < from) throw missing(folder, good, from);
   if (!(await passes(good))) {
-    const what = `the check fails at entry ${from} already`;
-    throw nothingToFind(`${what}${flags.from === 0 ? '' : ': name an earlier --from'}`);
+    const what = `the check fails at ${placeOf(good)} already`;
+    const remedy = isNamed
+      ? ': begin at an earlier state'
+      : flags.from === 0
+        ? ''
+        : ': name an earlier --from';
+    throw nothingToFind(`${what}${remedy}`);
   }
   let bad = good.copy();
-  await fold(folder, bad, until, io);
-  if (bad.at.index < until) throw missing(folder, bad, until);
+  await foldTo(folder, bad, { until, revision: flags.toRevision, time: flags.toTime }, io);
+  if (bad.at.index < until && (flags.toRevision ?? flags.toTime) === undefined)
+    throw missing(folder, bad, until);
   if (await passes(bad)) {
-    throw nothingToFind(`the check passes at entry ${until} too: there is nothing to find`);
+    throw nothingToFind(`the check passes at ${placeOf(bad)} too: there is nothing to find`);
   }
   let last: { readonly entry: Envelope; readonly change: StateChange } | undefined;
   while (bad.at.index - good.at.index > 1) {
@@ -64,8 +77,11 @@ export async function bisect(dir: string, flags: BisectFlags, io: LogIo): Promis
     else bad = state;
   }
   const { index } = bad.at;
-  await fold(folder, good, index, io, (entry, change) => {
-    last = { entry, change };
+  await fold(folder, good, index, io, {
+    each: (entry, change) => {
+      last = { entry, change };
+    },
+    keyOf: wantedKey(kind, flags),
   });
   await folder.close();
   if (last === undefined) throw missing(folder, good, index);
@@ -78,10 +94,14 @@ export async function bisect(dir: string, flags: BisectFlags, io: LogIo): Promis
   }
   await io.out.line(`the first entry after which the check fails, found with ${checks} checks:`);
   await io.out.line(entryHeader(kind));
-  await io.out.line(entryRow(kind, view));
+  await io.out.line(entryRow(kind, filter.select(view) ?? view));
   await io.out.line(`before  ${before.text || 'nothing'}`);
   await io.out.line(`after   ${after.text || 'nothing'}`);
   return exitCodes.ok;
+}
+
+function placeOf({ at, figures: { revision } }: LogState): string {
+  return `entry ${at.index}${revision === undefined ? '' : ` (revision ${revision})`}`;
 }
 
 /** A condition that isn't met: exit code 3. */

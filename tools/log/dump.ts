@@ -3,14 +3,18 @@ import { exitCodes } from '../../src/base/exit-codes.js';
 import { isArchive } from '../../src/copy/archive/open.js';
 import type { LogBlock } from '../../src/log/event-log.js';
 import { ArchiveLog, type ArchiveLogFlags } from './archive-log.js';
+import { DeletedKeys } from './deleted-keys.js';
 import { entryHeader, entryJson, entryRow, viewOf } from './entry.js';
 import { badFlag, type FilterFlags, filterOf } from './filter.js';
 import { describeDamage, LogFolder } from './folder.js';
 import { follow } from './follow.js';
+import { tellStart } from './start.js';
 import type { LogIo } from './verb.js';
 
 export interface DumpFlags extends FilterFlags, ArchiveLogFlags {
   readonly follow: boolean;
+  /** One row for each write. */
+  readonly writes?: boolean;
   readonly skipDamaged: boolean;
   readonly output: 'table' | 'json';
 }
@@ -23,15 +27,20 @@ export async function dump(dir: string, flags: DumpFlags, io: LogIo): Promise<nu
   const { kind } = folder.identity;
   const filter = filterOf(kind, flags);
   const skipped = flags.skipDamaged ? io.damaged(describeDamage) : undefined;
-  const { from = 1, until = Number.POSITIVE_INFINITY } = flags;
-  if (from <= folder.start.index) folder.tellStart(io.say);
+  const { from = 1 } = flags;
+  if (from <= folder.start.index) await tellStart(folder, io.say);
+  const deletions = new DeletedKeys(dir, flags, io);
   if (flags.output === 'table') await io.out.line(entryHeader(kind));
   const print = async (block: LogBlock): Promise<void> => {
     for (const entry of block.entries) {
       if (!filter.envelope(entry)) continue;
       const view = viewOf(kind, entry);
-      if (!filter.view(view)) continue;
-      await io.out.line(flags.output === 'json' ? entryJson(kind, view) : entryRow(kind, view));
+      const wanted = filter.select(view);
+      if (wanted === undefined) continue;
+      // An object of JSON stays whole, as the entry is.
+      const whole = flags.output === 'json' ? view : wanted;
+      for (const each of flags.writes ? await deletions.writesOf(wanted, filter.name) : [whole])
+        await io.out.line(flags.output === 'json' ? entryJson(kind, each) : entryRow(kind, each));
     }
   };
   if (flags.follow) {
@@ -48,12 +57,12 @@ export async function dump(dir: string, flags: DumpFlags, io: LogIo): Promise<nu
   try {
     const progress = io.progress(await folder.lastIndex(), from - 1);
     for await (const block of folder.blocks(from, skipped)) {
-      if (block.previous.index >= until) break;
       await print(block);
+      if (block.entries.some(filter.isOver) || block.end.index === flags.until) break;
       progress.at(block.end.index);
     }
   } finally {
-    await folder.close();
+    await Promise.all([folder.close(), deletions.close()]);
   }
   return exitCodes.ok;
 }

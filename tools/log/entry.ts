@@ -1,4 +1,5 @@
-import { toHex } from '../../src/base/bytes.js';
+import { authorText } from '../../src/base/author-text.js';
+import { fromMapKey, toHex } from '../../src/base/bytes.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { filled, shown, timeOf } from '../../src/base/output-text.js';
 import { revisionOf } from '../../src/chain/ledger/fold.js';
@@ -6,12 +7,14 @@ import { wallOf } from '../../src/chain/ledger/log-time.js';
 import { jsonOf } from '../../src/copy/backup/key-line.js';
 import { type Member, RegistryCommand } from '../../src/gen/keychaindb/v1/coordinator.js';
 import {
+  type Author,
   ChainRecord,
   type Envelope,
   RaftGroup,
   type RequestId,
 } from '../../src/gen/keychaindb/v1/log.js';
 import type { FolderKind } from '../../src/log/directory/data-folder.js';
+import { authorOf } from '../../src/model/operations/author.js';
 import { type NameRange, namesOf } from '../../src/model/operations/key-range.js';
 import {
   deletedRangesOf,
@@ -23,6 +26,7 @@ import {
   writeType,
 } from '../../src/model/operations/records.js';
 import { traceIdOf } from '../../src/rpc/streams/trace-context.js';
+import { some } from './progress.js';
 
 /** The content of an entry, for people and filters. */
 export interface EntryView {
@@ -36,8 +40,17 @@ export interface EntryView {
   /** The writes of an entry that may have several, each as if it were an entry of its own. */
   readonly writes?: readonly EntryView[];
   /** Large deletions, which name no keys. */
-  readonly deleted?: readonly NameRange[];
+  readonly deleted?: readonly RangeView[];
+  readonly author?: Author | undefined;
 }
+
+export interface RangeView extends NameRange {
+  /** The number of keys that it deletes. */
+  readonly keys: number;
+}
+
+/** Writes that one row lists. */
+const listedMax = 3;
 
 export const coordinatorTypes = [
   ...['create-cluster', 'add-member', 'remove-member', 'register', 'evict', 'start-sync'],
@@ -65,22 +78,28 @@ export function viewOf(kind: FolderKind, entry: Envelope): EntryView {
 function nodeView(entry: Envelope): EntryView {
   const { record } = ChainRecord.decode(entry.payload);
   if (record === undefined) throw new Error('a record that this version does not know');
+  const author = authorOf(entry, record);
   const writes = writesOf(record).map((write): EntryView => {
     const { key, value } = write;
-    return { entry, type: writeType(write), name: key, value, rest: writeDetails(write) };
+    return { entry, type: writeType(write), name: key, value, rest: writeDetails(write), author };
   });
   const type = typeOf(record);
   // A put and a delete are the one write that they make.
   const [write] = writes;
   if (write?.type === type) return write;
-  const deleted = deletedRangesOf(record).map(namesOf);
-  const view = { ...plainView(entry, type, detailsOf(record)), deleted };
+  const deleted = deletedRangesOf(record).map((range) => ({ ...namesOf(range), keys: range.keys }));
+  const view = { ...plainView(entry, type, detailsOf(record)), deleted, author };
   return write === undefined ? view : { ...view, writes };
 }
 
 /** The writes of an entry, or the entry itself if it is one. */
 export function partsOf(view: EntryView): readonly EntryView[] {
   return view.writes ?? [view];
+}
+
+/** The deletion of one key within a large deletion, as an entry of its own. */
+export function deletionIn({ entry, author }: EntryView, name: Uint8Array): EntryView {
+  return { entry, type: 'delete', name, value: undefined, rest: { existed: true }, author };
 }
 
 function coordinatorView(entry: Envelope): EntryView {
@@ -203,6 +222,7 @@ export function entryObject(kind: FolderKind, view: EntryView): Readonly<Record<
       : { index: entry.index, term: entry.generation }),
     time: timeOf(wallOf(entry)),
     ...contentObject(kind, view),
+    author: view.author,
     ...(request === '' ? {} : { request }),
     ...(traceId === '' ? {} : { traceId }),
   };
@@ -222,20 +242,25 @@ function contentObject(
 }
 
 /** Widths of the columns. They are fixed, because a stream prints each line before it knows the next. */
-const columns = { index: 10, revision: 10, generation: 6, time: 24, type: 16, name: 24, what: 40 };
+const columns = {
+  index: 10,
+  revision: 10,
+  generation: 6,
+  time: 24,
+  type: 16,
+  name: 24,
+  what: 40,
+  by: 24,
+};
 
 export function entryHeader(kind: FolderKind): string {
   return kind === 'node'
-    ? row(['INDEX', 'REVISION', 'EPOCH', 'TIME', 'TYPE', 'KEY', 'WHAT'], 'REQUEST')
+    ? row(['INDEX', 'REVISION', 'EPOCH', 'TIME', 'TYPE', 'KEY', 'WHAT', 'BY'], 'REQUEST')
     : row(['INDEX', undefined, 'TERM', 'TIME', 'TYPE', 'MEMBER'], 'WHAT');
 }
 
 export function entryRow(kind: FolderKind, view: EntryView): string {
   const { entry, type } = view;
-  const names = partsOf(view).flatMap(({ name }) => {
-    return name === undefined ? [] : shown(name, columns.name);
-  });
-  const what = names.join(', ');
   const revision = kind === 'node' ? `${revisionOf(entry)}` : undefined;
   const cells = [
     `${entry.index}`,
@@ -243,11 +268,28 @@ export function entryRow(kind: FolderKind, view: EntryView): string {
     `${entry.generation}`,
     timeOf(wallOf(entry)),
     type,
-    what,
+    namesText(view),
   ];
   return kind === 'node'
-    ? row([...cells, whatOf(view)], requestText(entry.request))
+    ? row([...cells, whatOf(view), byText(view)], requestText(entry.request))
     : row(cells, whatOf(view));
+}
+
+export function byText({ author }: EntryView): string {
+  return author === undefined ? '' : authorText(author);
+}
+
+/** The first and the last key stand for many. */
+function namesText(view: EntryView): string {
+  const text = (name: string): string => shown(fromMapKey(name), columns.name);
+  const ranges = (view.deleted ?? []).map(({ from, to = '' }) => `[${text(from)} ${text(to)})`);
+  const keys = partsOf(view).flatMap(({ name }) => (name === undefined ? [] : [name]));
+  const all = [...ranges, ...keys];
+  const listed = all.length > listedMax ? [all[0], all.at(-1)] : all;
+  const texts = listed.map((each = '') =>
+    typeof each === 'string' ? each : shown(each, columns.name),
+  );
+  return texts.join(all.length > listedMax ? ' … ' : ', ');
 }
 
 /** A cell that is undefined has no column. */
@@ -261,7 +303,17 @@ function row(cells: readonly (string | undefined)[], last: string): string {
 
 /** The values if there are some, else the other fields of the entry. */
 export function whatOf({ value, rest, writes, deleted = [] }: EntryView): string {
-  if (writes !== undefined && deleted.length === 0) {
+  if (deleted.length > 0 || (writes?.length ?? 0) > listedMax) {
+    const puts = writes?.filter((write) => write.value !== undefined).length ?? 0;
+    const named = writes?.filter(({ rest }) => rest['existed'] === true).length ?? 0;
+    const deletions = deleted.reduce((sum, { keys }) => sum + keys, named);
+    const parts = [
+      ...(puts > 0 ? [`puts ${some(puts, 'key')}`] : []),
+      ...(deletions > 0 || puts === 0 ? [`deletes ${some(deletions, 'key')}`] : []),
+    ];
+    return parts.join(', ');
+  }
+  if (writes !== undefined) {
     return writes
       .map((write) => (write.value === undefined ? write.type : whatOf(write)))
       .join(', ');

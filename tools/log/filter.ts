@@ -1,8 +1,10 @@
 import { equalBytes, noBytes, toHex, toMapKey } from '../../src/base/bytes.js';
 import { KeychainError } from '../../src/base/errors.js';
+import { revisionOf } from '../../src/chain/ledger/fold.js';
 import { wallOf } from '../../src/chain/ledger/log-time.js';
 import type { Envelope } from '../../src/gen/keychaindb/v1/log.js';
 import type { FolderKind } from '../../src/log/directory/data-folder.js';
+import { isBy } from '../../src/model/operations/author.js';
 import {
   endOf,
   isIn,
@@ -11,7 +13,7 @@ import {
   overlaps,
 } from '../../src/model/operations/key-range.js';
 import { traceIdOf } from '../../src/rpc/streams/trace-context.js';
-import { type EntryView, partsOf, typesOf } from './entry.js';
+import { type EntryView, typesOf } from './entry.js';
 
 /** Conditions for the wanted entries; an absent field is no condition. */
 export interface FilterFlags {
@@ -20,6 +22,12 @@ export interface FilterFlags {
   /** First and last entry. */
   readonly from?: number;
   readonly until?: number;
+  /** The entries of one revision, or of the first one through the last one. */
+  readonly revision?: number;
+  readonly fromRevision?: number;
+  readonly toRevision?: number;
+  /** As `isBy`. */
+  readonly by?: string;
   readonly epoch?: number;
   readonly term?: number;
   readonly type?: readonly string[];
@@ -33,7 +41,10 @@ export interface FilterFlags {
 /** Ask `envelope` first, since it is cheap: an entry that it turns away needn't be decoded. */
 export interface EntryFilter {
   readonly envelope: (entry: Envelope) => boolean;
-  readonly view: (view: EntryView) => boolean;
+  /** The entry with only the wanted writes. Undefined: nothing of it is wanted. */
+  readonly select: (view: EntryView) => EntryView | undefined;
+  /** No later entry is wanted. */
+  readonly isOver: (entry: Envelope) => boolean;
   /** Of a key or a member. */
   readonly name: (name: Uint8Array) => boolean;
 }
@@ -43,6 +54,10 @@ export function filterOf(kind: FolderKind, flags: FilterFlags): EntryFilter {
   const { key, prefix, from = 1, until = Number.POSITIVE_INFINITY, request, trace } = flags;
   const generation = generationOf(kind, flags);
   const types = wantedTypes(kind, flags.type);
+  const { revision, fromRevision = revision ?? 0, toRevision = revision ?? Infinity, by } = flags;
+  refuseInCoordinator(kind, flags);
+  if (fromRevision > toRevision)
+    throw badFlag('--from-revision', `${fromRevision} lies behind --to-revision, ${toRevision}`);
   const since = flags.since ?? Number.NEGATIVE_INFINITY;
   const before = flags.before ?? Number.POSITIVE_INFINITY;
   const isNamed = (name: Uint8Array | undefined): boolean =>
@@ -53,16 +68,46 @@ export function filterOf(kind: FolderKind, flags: FilterFlags): EntryFilter {
     envelope: (entry) =>
       entry.index >= from &&
       entry.index <= until &&
+      revisionOf(entry) >= fromRevision &&
+      revisionOf(entry) <= toRevision &&
       wallOf(entry) >= since &&
       wallOf(entry) < before &&
       (generation === undefined || entry.generation === generation) &&
       (request === undefined || isFrom(entry, request)) &&
       (trace === undefined || traceIdOf(entry.trace) === trace),
-    view: (view) =>
-      (types === undefined || types.has(view.type)) &&
-      (view.deleted?.some((range) => covers(range, key, prefix)) === true ||
-        partsOf(view).some(({ name }) => isNamed(name))),
+    isOver: (entry) => entry.index > until || revisionOf(entry) > toRevision,
+    select: (view) => {
+      if (by !== undefined && !isBy(view.author, by)) return undefined;
+      const isOfType = types === undefined || types.has(view.type);
+      if (view.writes === undefined && !view.deleted?.length)
+        return isOfType && isNamed(view.name) ? view : undefined;
+      // A transaction that deletes an absent key is no deletion.
+      const isWanted = ({ type, name, rest }: EntryView): boolean =>
+        isNamed(name) && (isOfType || (types.has(type) && rest['existed'] !== false));
+      const writes = view.writes?.filter(isWanted) ?? [];
+      const ranges = isOfType || types.has('delete') ? view.deleted : undefined;
+      const deleted = ranges?.filter((range) => covers(range, key, prefix)) ?? [];
+      return writes.length + deleted.length > 0 ? { ...view, writes, deleted } : undefined;
+    },
   };
+}
+
+function refuseInCoordinator(
+  kind: FolderKind,
+  { revision, fromRevision, toRevision, by }: FilterFlags,
+): void {
+  const given = {
+    '--revision': revision,
+    '--from-revision': fromRevision,
+    '--to-revision': toRevision,
+    '--by': by,
+  };
+  const [flag] = Object.entries(given).find(([, value]) => value !== undefined) ?? [];
+  if (kind === 'coordinator' && flag !== undefined)
+    throw badFlag(
+      flag,
+      "this is a coordinator's log: only a node's entries have revisions and authors",
+    );
 }
 
 function covers(

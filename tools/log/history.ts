@@ -1,14 +1,17 @@
-import { equalBytes, toHex } from '../../src/base/bytes.js';
+import { equalBytes, toHex, toMapKey } from '../../src/base/bytes.js';
 import { exitCodes } from '../../src/base/exit-codes.js';
 import { filled, shown, timeOf } from '../../src/base/output-text.js';
+import { revisionOf } from '../../src/chain/ledger/fold.js';
 import { wallOf } from '../../src/chain/ledger/log-time.js';
 import { isArchive } from '../../src/copy/archive/open.js';
 import type { FolderKind } from '../../src/log/directory/data-folder.js';
+import { isIn } from '../../src/model/operations/key-range.js';
 import { traceIdOf } from '../../src/rpc/streams/trace-context.js';
 import { ArchiveLog, type ArchiveLogFlags } from './archive-log.js';
-import { type EntryView, entryJson, partsOf, viewOf, whatOf } from './entry.js';
+import { byText, deletionIn, type EntryView, entryJson, partsOf, viewOf, whatOf } from './entry.js';
 import { type FilterFlags, filterOf } from './filter.js';
 import { describeDamage, LogFolder } from './folder.js';
+import { tellStart } from './start.js';
 import type { LogIo } from './verb.js';
 
 export interface HistoryFlags extends FilterFlags, ArchiveLogFlags {
@@ -23,21 +26,29 @@ export async function history(dir: string, flags: HistoryFlags, io: LogIo): Prom
   const { kind } = folder.identity;
   const filter = filterOf(kind, flags);
   const skipped = flags.skipDamaged ? io.damaged(describeDamage) : undefined;
-  folder.tellStart(io.say);
+  await tellStart(folder, io.say);
   const progress = io.progress(await folder.lastIndex());
+  const presence = new Presence(flags.key);
   let count = 0;
   if (flags.output === 'table') await io.out.line(header(kind));
   for await (const block of folder.blocks(flags.from, skipped)) {
     for (const entry of block.entries) {
       if (!filter.envelope(entry)) continue;
       const view = viewOf(kind, entry);
-      if (!filter.view(view)) continue;
+      const wasAbsent = presence.follow(view);
+      const wanted = filter.select(view);
+      const write = wanted && (partsOf(wanted)[0] ?? wanted);
+      // A large deletion only covers the key.
+      const isCovered = write !== undefined && write.name === undefined;
+      if (write === undefined || (isCovered && wasAbsent)) continue;
       count += 1;
       await io.out.line(
-        flags.output === 'json' ? entryJson(kind, view) : row(kind, partOf(view, flags.key)),
+        flags.output === 'json'
+          ? entryJson(kind, view)
+          : row(kind, isCovered ? deletionIn(view, flags.key) : write),
       );
     }
-    if (block.end.index >= (flags.until ?? Number.POSITIVE_INFINITY)) break;
+    if (block.entries.some(filter.isOver) || block.end.index === flags.until) break;
     progress.at(block.end.index);
   }
   await folder.close();
@@ -47,41 +58,62 @@ export async function history(dir: string, flags: HistoryFlags, io: LogIo): Prom
   return exitCodes.notFound;
 }
 
-/** The write of this key; an entry of a coordinator is one part. */
-function partOf(view: EntryView, key: Uint8Array): EntryView {
-  return partsOf(view).find(({ name }) => name !== undefined && equalBytes(name, key)) ?? view;
+/** Whether a key is known to be absent. An entry that is not seen may have written it. */
+class Presence {
+  readonly #key: Uint8Array;
+  #isAbsent = true;
+  #next = 1;
+
+  constructor(key: Uint8Array) {
+    this.#key = key;
+  }
+
+  /** True: the key was absent before this entry. */
+  follow(view: EntryView): boolean {
+    const { index } = view.entry;
+    const wasAbsent = this.#isAbsent && index === this.#next;
+    const write = partsOf(view).find(({ name }) => name && equalBytes(name, this.#key));
+    const isCovered = view.deleted?.some((range) => isIn(range, toMapKey(this.#key))) === true;
+    this.#isAbsent = write === undefined ? wasAbsent || isCovered : write.value === undefined;
+    this.#next = index + 1;
+    return wasAbsent;
+  }
 }
 
 /** Widths of the columns. */
 const whatWidth = 32;
 const widths = [10, 6, 24, 14, 32, 8, whatWidth];
+const nodeWidths = [10, 10, 6, 24, 6, 40, 8, whatWidth];
 
 function header(kind: FolderKind): string {
-  const generation = kind === 'node' ? 'EPOCH' : 'TERM';
-  return line(['INDEX', generation, 'TIME', 'TYPE', 'CLIENT', 'BYTES', 'VALUE'], 'TRACE');
+  return kind === 'node'
+    ? line(
+        ['REVISION', 'INDEX', 'EPOCH', 'TIME', 'TYPE', 'BY', 'BYTES', 'VALUE'],
+        'TRACE',
+        nodeWidths,
+      )
+    : line(['INDEX', 'TERM', 'TIME', 'TYPE', 'CLIENT', 'BYTES', 'VALUE'], 'TRACE', widths);
 }
 
 function row(kind: FolderKind, view: EntryView): string {
-  const { entry, type, value } = view;
+  const { entry, type, value, rest } = view;
+  const place = [`${entry.index}`, `${entry.generation}`, timeOf(wallOf(entry)), type];
+  const [bytes, trace] = [value === undefined ? '' : `${value.byteLength}`, traceIdOf(entry.trace)];
+  if (kind === 'node') {
+    const what =
+      value !== undefined ? whatOf(view) : rest['existed'] === false ? '(was absent)' : '';
+    return line([`${revisionOf(entry)}`, ...place, byText(view), bytes, what], trace, nodeWidths);
+  }
   const client = entry.request === undefined ? '' : toHex(entry.request.clientId);
   const what = whatOf(view);
   // A value is cut at a terminal, but not the cause of an eviction.
-  const fitting = kind === 'node' ? widths : widths.with(-1, Math.max(whatWidth, what.length));
   return line(
-    [
-      `${entry.index}`,
-      `${entry.generation}`,
-      timeOf(wallOf(entry)),
-      type,
-      client,
-      value === undefined ? '' : `${value.byteLength}`,
-      what,
-    ],
-    traceIdOf(entry.trace),
-    fitting,
+    [...place, client, bytes, what],
+    trace,
+    widths.with(-1, Math.max(whatWidth, what.length)),
   );
 }
 
-function line(cells: readonly string[], last: string, fitting = widths): string {
+function line(cells: readonly string[], last: string, fitting: readonly number[]): string {
   return `${cells.map((cell, i) => filled(cell, fitting[i] ?? 0)).join('  ')}  ${last}`.trimEnd();
 }

@@ -2,16 +2,19 @@ import { Metadata } from '@grpc/grpc-js';
 import { KeychainError } from '../../src/base/errors.js';
 import { exitCodes } from '../../src/base/exit-codes.js';
 import { withoutHttpProxy } from '../../src/base/http-proxy.js';
+import { revisionOf } from '../../src/chain/ledger/fold.js';
+import { wallOf } from '../../src/chain/ledger/log-time.js';
 import { watermarkKey } from '../../src/chain/store/node-store.js';
 import { isArchive } from '../../src/copy/archive/open.js';
 import { ChainClient, type InspectResponse } from '../../src/gen/keychaindb/v1/chain.js';
 import { EntryId, type Envelope } from '../../src/gen/keychaindb/v1/log.js';
+import type { FolderKind } from '../../src/log/directory/data-folder.js';
 import { origin } from '../../src/log/event-log.js';
 import { credentialsOf } from '../../src/net/tls/grpc-credentials.js';
 import { clientConnector } from '../../src/net/tls/secure-connector.js';
 import { ArchiveLog, type ArchiveLogFlags } from './archive-log.js';
-import { entryHeader, entryObject, entryRow, viewOf } from './entry.js';
-import { badFlag, filterOf } from './filter.js';
+import { type EntryView, entryHeader, entryObject, entryRow, partsOf, viewOf } from './entry.js';
+import { badFlag, type FilterFlags, filterOf, startsWith } from './filter.js';
 import { LogFolder, type LogSource } from './folder.js';
 import { type LogState, type StateChange, stateOf } from './state.js';
 import type { LogIo } from './verb.js';
@@ -19,6 +22,9 @@ import type { LogIo } from './verb.js';
 export interface ReplayFlags extends ArchiveLogFlags {
   /** The last entry that is applied. */
   readonly until?: number;
+  /** Or: the state of this revision, or at these milliseconds since 1970. */
+  readonly toRevision?: number;
+  readonly toTime?: number;
   readonly step: boolean;
   readonly key?: Uint8Array;
   readonly prefix?: Uint8Array;
@@ -37,8 +43,11 @@ export interface ReplayFlags extends ArchiveLogFlags {
 
 /** Rebuilds the state at an entry, and shows how it came about. */
 export async function replay(dir: string, flags: ReplayFlags, io: LogIo): Promise<number> {
-  if (flags.live !== undefined && flags.until !== undefined) {
-    throw badFlag('--live', 'the node names the revision; --until does too');
+  if (flags.live !== undefined && (flags.until ?? flags.toRevision ?? flags.toTime) !== undefined) {
+    throw badFlag(
+      '--live',
+      'the node names the revision; --until, --to-revision and --to-time do too',
+    );
   }
   if (flags.live !== undefined && isArchive(dir))
     throw badFlag('--live', "an archive's snapshots lack the sessions that a node's hash covers");
@@ -50,7 +59,9 @@ export async function replay(dir: string, flags: ReplayFlags, io: LogIo): Promis
     throw badFlag('--live', "a coordinator's log has no watermark");
   }
   const committed = folder instanceof LogFolder ? await watermarkOf(folder) : undefined;
-  const until = flags.until ?? live?.hashedAt?.index ?? committed?.index ?? Number.MAX_SAFE_INTEGER;
+  // A running node stores its commits a moment later, so a revision that is named may lie beyond them.
+  const end = flags.toRevision === undefined ? committed?.index : undefined;
+  const until = flags.until ?? live?.hashedAt?.index ?? end ?? Number.MAX_SAFE_INTEGER;
   const filter = filterOf(kind, flags);
   const state = await stateOf(folder, {
     keepsValues: flags.step || flags.state || flags.key !== undefined,
@@ -58,10 +69,10 @@ export async function replay(dir: string, flags: ReplayFlags, io: LogIo): Promis
   const from = state.at.index;
   const progress = io.progress(until);
   if (flags.step && flags.output === 'table') await io.out.line(entryHeader(kind));
-  await fold(folder, state, until, io, async (entry, change) => {
-    if (!flags.step) return;
+  const each: Folding['each'] = async (entry, change) => {
     const view = viewOf(kind, entry);
-    if (!filter.view(view)) return;
+    const wanted = filter.select(view);
+    if (wanted === undefined) return;
     const { before, after, note } = change;
     const line =
       flags.output === 'json'
@@ -72,9 +83,11 @@ export async function replay(dir: string, flags: ReplayFlags, io: LogIo): Promis
             ...(note === '' ? {} : { refused: note }),
             hash: state.hash,
           })
-        : `${entryRow(kind, view)}\n${' '.repeat(12)}${before.text || 'nothing'}  ⇒  ${note || after.text || 'nothing'}`;
+        : `${entryRow(kind, wanted)}\n${' '.repeat(12)}${before.text || 'nothing'}  ⇒  ${note || after.text || 'nothing'}`;
     await io.out.line(line);
-  });
+  };
+  const steps = flags.step ? { each, keyOf: wantedKey(kind, flags) } : {};
+  await foldTo(folder, state, { until, revision: flags.toRevision, time: flags.toTime }, io, steps);
   progress.end(state.at.index - from);
   await folder.close();
   if (flags.until !== undefined && state.at.index < flags.until)
@@ -90,13 +103,67 @@ export async function replay(dir: string, flags: ReplayFlags, io: LogIo): Promis
   return live === undefined ? exitCodes.ok : compare(live, state, io);
 }
 
+export interface Folding {
+  readonly each?: (entry: Envelope, change: StateChange) => void | Promise<void>;
+  /** The key whose change `each` gets. Undefined: the first one that the entry writes. */
+  readonly keyOf?: ((entry: Envelope) => Uint8Array | undefined) | undefined;
+  /** The fold stops before such an entry. */
+  readonly isAfter?: (entry: Envelope) => boolean;
+}
+
+/** The first key of an entry that the flags select. */
+export function wantedKey(
+  kind: FolderKind,
+  { key, prefix }: Pick<FilterFlags, 'key' | 'prefix'>,
+): Folding['keyOf'] {
+  if (kind !== 'node' || (key ?? prefix) === undefined) return undefined;
+  const isWanted = ({ name }: EntryView): boolean =>
+    name !== undefined && startsWith(name, prefix ?? name);
+  return (entry) => key ?? partsOf(viewOf(kind, entry)).find(isWanted)?.name;
+}
+
+/** A state by its log index, revision or wall time. The earliest of them counts. */
+export interface Moment {
+  readonly until: number;
+  readonly revision?: number | undefined;
+  readonly time?: number | undefined;
+}
+
+/** As `fold`. Throws REVISION_NOT_FOUND if the log lacks the revision, or begins after the time. */
+export async function foldTo(
+  folder: LogSource,
+  state: LogState,
+  { until, revision, time }: Moment,
+  io: LogIo,
+  folding: Folding = {},
+): Promise<void> {
+  const { name, base } = folder;
+  const { revision: first = 0 } = state.figures;
+  const isEarly =
+    time !== undefined &&
+    folder instanceof LogFolder &&
+    base !== undefined &&
+    time < wallOf({ ...base, at: base.time });
+  if (isEarly || first > (revision ?? first)) {
+    const message = `that state is compacted: what can be replayed of ${name} begins at revision ${first}. Name the servers' --archive in place of the data directory`;
+    throw new KeychainError('REVISION_NOT_FOUND', message);
+  }
+  const isAfter = (entry: Envelope): boolean =>
+    revisionOf(entry) > (revision ?? Infinity) || wallOf(entry) > (time ?? Infinity);
+  await fold(folder, state, until, io, { ...folding, isAfter });
+  const { revision: reached = 0 } = state.figures;
+  if (revision === undefined || reached === revision) return;
+  const message = `revision ${revision} is not in the log of ${name}: the newest one before it is ${reached}`;
+  throw new KeychainError('REVISION_NOT_FOUND', message);
+}
+
 /** Applies every entry through `until`. Throws at damage: a state that lacks some entries would be wrong. */
 export async function fold(
   folder: LogSource,
   state: LogState,
   until: number,
   io: LogIo,
-  each: (entry: Envelope, change: StateChange) => void | Promise<void> = () => undefined,
+  { each, keyOf, isAfter }: Folding = {},
 ): Promise<void> {
   const from = state.at.index + 1;
   if (until < state.at.index) throw forgotten(folder, until, state.at.index);
@@ -104,9 +171,11 @@ export async function fold(
   for await (const block of folder.blocks(from)) {
     for (const entry of block.entries) {
       if (entry.index < from) continue;
-      if (entry.index > until) break;
+      if (entry.index > until || isAfter?.(entry)) return;
+      const key = keyOf?.(entry);
+      const before = key && state.part(key);
       const change = state.apply(block, entry);
-      await each(entry, change);
+      await each?.(entry, key && before ? { ...change, before, after: state.part(key) } : change);
     }
     if (block.end.index >= until) break;
     progress.at(block.end.index);

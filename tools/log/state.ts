@@ -46,6 +46,8 @@ export interface LogState {
   json(isWanted: (key: Uint8Array) => boolean): Iterable<string>;
   /** The object of a key, or the member with an id. */
   part(key: Uint8Array): Part;
+  /** Of all keys, as `toMapKey` gives them. */
+  names(): Iterable<string>;
 }
 
 /** The state before the first kept entry: the empty one, or a snapshot if the log has lost its beginning. */
@@ -126,6 +128,10 @@ class ChainLogState implements LogState {
     yield '\n]}\n';
   }
 
+  names(): Iterable<string> {
+    return this.replay.objects.keys();
+  }
+
   part(key: Uint8Array): Part {
     return objectPart(this.replay.objects.get(toMapKey(key)));
   }
@@ -200,6 +206,10 @@ class RegistryLogState implements LogState {
       incarnations: Object.fromEntries([...incarnations].sort()),
     };
     yield `${JSON.stringify(state)}\n`;
+  }
+
+  names(): Iterable<string> {
+    return [];
   }
 
   part(key: Uint8Array): Part {

@@ -43,7 +43,40 @@ const keyFlags = {
   '--base64': { help: 'Read --key and --prefix as base64.', default: false },
 } as const;
 
+const revisionNumber = { parse: wholeNumber(1), variable: false } as const;
+
+/** The state at which a replay or a search ends. */
+const endFlags = {
+  '--to-revision <revision>': {
+    help: 'End at the state of this revision.',
+    ...revisionNumber,
+    conflicts: 'until',
+  },
+  '--to-time <time>': {
+    help: "End at the state at this time, such as 2026-11-23T10:00:00Z or '10m ago'.",
+    parse: time,
+    conflicts: 'toRevision',
+    variable: false,
+  },
+} as const;
+
 const filterFlags = {
+  '--type <type,…>': {
+    help: 'Select the entries of these types. put and delete also select the writes within transactions, and the ends of leases.',
+    parse: list,
+  },
+  '--by <author>': { help: 'Select the entries of this user or address.', variable: false },
+  '--revision <revision>': { help: 'Select the entries of this revision.', ...revisionNumber },
+  '--from-revision <revision>': {
+    help: 'Begin at this revision.',
+    ...revisionNumber,
+    conflicts: 'revision',
+  },
+  '--to-revision <revision>': {
+    help: 'Stop after this revision.',
+    ...revisionNumber,
+    conflicts: 'revision',
+  },
   '--from <entry>': { help: 'Begin at this log index.', parse: entryNumber },
   '--until <entry>': { help: 'Stop after this log index.', parse: entryNumber },
   '--epoch <epoch>': { help: 'Select the entries of this epoch.', parse: entryNumber },
@@ -62,12 +95,15 @@ const filterFlags = {
 
 const dump = command('dump', {
   help: 'Print the entries of a log.',
-  examples: ['log dump data/node --prefix app/ --since 1h'],
+  examples: [
+    'log dump data/node --prefix app/ --since 1h',
+    'log dump /mnt/backup/prod --by bob --type delete --since 2d --writes',
+  ],
   args: logArgument,
   flags: {
-    '--type <type,…>': {
-      help: 'Select the entries of these types, such as put or delete.',
-      parse: list,
+    '--writes': {
+      help: 'Print each write of an entry by itself, also each key of a deleted range.',
+      variable: false,
     },
     '--follow': { help: 'Keep printing new entries.', default: false },
     ...keyFlags,
@@ -98,12 +134,18 @@ const verify = command('verify', {
 
 const replay = command('replay', {
   help: 'Rebuild the state at an entry, and show its hash.',
-  examples: ['log replay data/node --until 3710 --key app/color'],
+  examples: ['log replay data/node --to-revision 3710 --key app/color'],
   args: logArgument,
   flags: {
     '--until <entry>': {
       help: 'Stop after this log index. The default is the last committed entry.',
       parse: entryNumber,
+    },
+    ...endFlags,
+    '--revision <revision>': {
+      help: 'This is another name for --to-revision.',
+      ...revisionNumber,
+      conflicts: 'toRevision',
     },
     '--step': { help: 'Show the state before and after each entry.', default: false },
     '--state': { help: 'Print the whole state as JSON.', default: false },
@@ -120,7 +162,10 @@ const replay = command('replay', {
   },
   async run({ dir }, flags) {
     const { replay } = await import('../../../tools/log/replay.js');
-    await runTool((io) => replay(dir, withKeys(flags), io));
+    const { revision, ...others } = withKeys(flags);
+    await runTool((io) =>
+      replay(dir, { ...others, ...(revision && { toRevision: revision }) }, io),
+    );
   },
 });
 
@@ -153,6 +198,18 @@ const bisect = command('bisect', {
       help: 'End at this log index, at which the check fails. The default is the last committed entry.',
       parse: entryNumber,
     },
+    '--from-revision <revision>': {
+      help: 'Begin at the state of this revision.',
+      ...revisionNumber,
+      conflicts: 'from',
+    },
+    '--from-time <time>': {
+      help: 'Begin at the state at this time.',
+      parse: time,
+      conflicts: 'fromRevision',
+      variable: false,
+    },
+    ...endFlags,
     '--check-timeout <time>': {
       help: 'Let one check take at most this long.',
       parse: duration,

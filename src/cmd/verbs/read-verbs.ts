@@ -1,12 +1,12 @@
 import { spawn } from 'node:child_process';
-import { changesJson, getJson, keyVersionJson, rangeEntryJson } from '../../api/json/json.js';
+import { changesJson, getJson, rangeEntryJson } from '../../api/json/json.js';
+import { authorText } from '../../base/author-text.js';
 import { KeychainError } from '../../base/errors.js';
 import { shown, textOrNot } from '../../base/output-text.js';
 import { escaped, say, textFor } from '../../base/terminal-text.js';
 import type {
   KeyChange,
   KeychainClient,
-  KeyVersion,
   RangeEntry,
   RangeOptions,
   ReadOptions,
@@ -46,8 +46,8 @@ const revisionFlag = {
   '--revision <revision>': { help: 'Read at this revision.', parse: wholeNumber(1) },
   ...revFlag,
 } as const;
-const nodeFlag = { '--node <id>': { help: 'Ask this node.' } } as const;
-const localFlag = {
+export const nodeFlag = { '--node <id>': { help: 'Ask this node.' } } as const;
+export const localFlag = {
   '--local': { help: 'Accept data that may be old. This works without a quorum.', default: false },
 } as const;
 
@@ -113,29 +113,6 @@ export const ls = clientCommand('ls', {
   },
 });
 
-export const history = clientCommand('history', {
-  help: 'Print the versions of a key, newest first.',
-  examples: ['history app/color'],
-  args: { '<key>': {} },
-  flags: { ...nodeFlag, ...localFlag },
-  async run(client, { key }, flags) {
-    const isJson = flags.output === 'json';
-    const options = { ...readOptionsOf(flags), withTime: true };
-    let page = await client.history(key, options);
-    if (page.versions.length === 0) {
-      throw new KeychainError('KEY_NOT_FOUND', `there is no version of ${JSON.stringify(key)}`);
-    }
-    if (!isJson) print(line(['REVISION', 'VERSION', 'TIME', 'VALUE']));
-    for (;;) {
-      for (const version of page.versions) print(isJson ? keyVersionJson(version) : row(version));
-      const before = page.versions.at(-1)?.revision ?? 0;
-      if (!page.more) break;
-      page = await client.history(key, { ...options, before });
-    }
-    if (page.historyFrom > 1) say(`history begins at revision ${page.historyFrom}`);
-  },
-});
-
 export const watch = clientCommand('watch', {
   help: 'Print the changes of a key, or of the keys from <key> up to a second one.',
   args: {
@@ -161,9 +138,18 @@ export const watch = clientCommand('watch', {
       default: false,
       variable: false,
     },
+    '--authors': {
+      help: 'Show when and by whom each change was made. Only the role root sees authors.',
+      default: false,
+      variable: false,
+    },
     ...writeOutFlag,
   },
-  examples: ['watch app/ --prefix', 'watch app/config -- systemctl reload app'],
+  examples: [
+    'watch app/ --prefix',
+    'watch app/ --prefix --revision 30 --authors -o json',
+    'watch app/config -- systemctl reload app',
+  ],
   async run(client, { key, command: words }, flags) {
     const { prefix, revision = flags.rev || undefined, output } = flags;
     // Commander drops the `--` between the end of a range and the command.
@@ -180,6 +166,7 @@ export const watch = clientCommand('watch', {
       ...(rangeOf(key, end, { prefix, fromKey: false }) ?? { key }),
       ...(revision !== undefined && { revision }),
       previous: flags.previous || flags.prevKv,
+      withAuthor: flags.authors,
     };
     for await (const told of client.watch(options)) {
       if (flags.writeOut === 'json') print(etcdWatchJson(told.revision, told.changes));
@@ -219,7 +206,7 @@ export async function countKeys(client: KeychainClient, prefix: string): Promise
   return (await client.range({ prefix, ...onlyCount, timeoutMs: 60_000 })).count;
 }
 
-function readOptionsOf({
+export function readOptionsOf({
   node,
   local,
   rev,
@@ -288,21 +275,6 @@ async function printAsEtcdctl(
   print(etcdRangeJson(revision, entries, count));
 }
 
-function row({ revision, deleted, version, value, time }: KeyVersion): string {
-  const when = time === undefined ? '-' : new Date(time).toJSON();
-  if (deleted) return line([`${revision}`, '', when, 'deleted']);
-  return line([
-    `${revision}`,
-    `${version}`,
-    when,
-    shown(value, Math.max(32, terminalWidth() - 48)),
-  ]);
-}
-
-function line([revision = '', version = '', time = '', value]: readonly string[]): string {
-  return `${revision.padEnd(10)}  ${version.padEnd(8)}  ${time.padEnd(24)}  ${value}`;
-}
-
 /** Linux takes 128 KiB in one variable, its name included. */
 const variableBytesMax = 120 << 10;
 
@@ -330,9 +302,16 @@ async function runFor(
 }
 
 /** Revision, key and value on one line. */
-function textOf({ revision, key, deleted, value, previous }: KeyChange): string {
-  const room = Math.floor((terminalWidth() - 16) / (previous === undefined ? 2 : 3));
+function textOf({ revision, key, deleted, value, previous, time, author }: KeyChange): string {
+  const origin =
+    time === undefined
+      ? ''
+      : `${new Date(time).toJSON()}  ${escaped(authorText(author)).padEnd(24)}  `;
+  const room = Math.floor(
+    Math.max(terminalWidth() - 16 - origin.length, origin === '' ? 0 : 48) /
+      (previous === undefined ? 2 : 3),
+  );
   const now = deleted ? 'deleted' : shown(value, room);
   const before = previous === undefined ? '' : `  before: ${shown(previous.value, room)}`;
-  return `${String(revision).padEnd(10)}  ${shown(key, room)}  ${now}${before}`;
+  return `${String(revision).padEnd(10)}  ${origin}${shown(key, room)}  ${now}${before}`;
 }

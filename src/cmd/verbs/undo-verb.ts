@@ -1,14 +1,11 @@
 import { fromBase64 } from '../../api/json/json.js';
-import { toBase64, toHex } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { exitCodes } from '../../base/exit-codes.js';
-import { textOrHex } from '../../base/output-text.js';
 import { counted, Progress } from '../../base/progress.js';
 import { atOnce } from '../../base/sequences.js';
 import { option, quoted } from '../../base/shell-command.js';
-import { escaped, say } from '../../base/terminal-text.js';
+import { say } from '../../base/terminal-text.js';
 import type { KeychainClient } from '../../client/client.js';
-import { readerOutageMs } from '../../copy/archive/archive.js';
 import {
   clockAheadMs,
   type Moment,
@@ -17,7 +14,6 @@ import {
   targetOf,
   wasWrittenAfter,
 } from '../../copy/undo/cluster.js';
-import { differenceOf } from '../../copy/undo/difference.js';
 import { StoredBatches } from '../../copy/undo/stored-batches.js';
 import {
   applyBatch,
@@ -34,8 +30,11 @@ import type { FlagsOf } from '../flags/command.js';
 import { pastTime, wholeNumber } from '../flags/parsers.js';
 import { askToContinue, isAtTerminal } from '../terminal/input.js';
 import { ownName } from '../terminal/local-processes.js';
-import { output, printPaced } from '../terminal/output.js';
+import { output } from '../terminal/output.js';
 import { type ClientFlags, clientCommand, clientFlags, flagsToReach } from './client-command.js';
+import { archiveOption, openClusterArchive } from './past-changes.js';
+import { readAllChanges, readKnownChanges } from './undo-authors.js';
+import { lineOf, Preview } from './undo-preview.js';
 
 const undoFlags = {
   '--prefix <prefix>': {
@@ -53,6 +52,11 @@ const undoFlags = {
     help: "Go back to the state at this time, such as 2026-11-23T10:00:00Z or '10m ago'.",
     parse: pastTime,
     conflicts: 'toRevision',
+    variable: false,
+  },
+  '--by <author>': {
+    help: 'Only take back the changes of this user or address, by default in all history. Keys that others have changed since stay.',
+    conflicts: 'timeline',
     variable: false,
   },
   '--only-missing': {
@@ -75,15 +79,16 @@ const undoFlags = {
 type Flags = ClientFlags & FlagsOf<typeof undoFlags>;
 
 const batchesAtOnce = 4;
-/** A preview shows the values of this many keys. */
-const differencesMax = 200;
 /** A time further ahead than clocks differ has a wrong date or zone. */
 const aheadMsMax = 60_000;
 
 export const undo = clientCommand('undo', {
   help: 'Give the keys of a prefix their past values, and delete those that were created since.',
   flags: undoFlags,
-  examples: ["undo --prefix app/ --to-time '10m ago'"],
+  examples: [
+    "undo --prefix app/ --to-time '10m ago'",
+    "undo --prefix app/ --by bob --to-time '1h ago'",
+  ],
   async run(client, _, flags) {
     const prefix = flags.base64 ? fromBase64(flags.prefix) : Buffer.from(flags.prefix);
     if (prefix === undefined) throw new KeychainError('BAD_REQUEST', '--prefix is not base64');
@@ -92,18 +97,30 @@ export const undo = clientCommand('undo', {
     const plan = new Plan();
     const asks = flags.apply === true && flags.asOf === undefined && !flags.yes && isAtTerminal();
     const progress = new Progress({ unit: 'past keys read', printsData: !flags.apply || asks });
-    const comparison = {
+    const isShown = !flags.apply || asks;
+    const period = { prefix, after: past.revision, through: present.revision };
+    const { by } = flags;
+    const changes =
+      by === undefined
+        ? isShown
+          ? await readKnownChanges(client, period, flags)
+          : undefined
+        : await readAllChanges(client, period, { ...flags, by });
+    const whole = {
       past: counting(past.entries, progress),
       present: present.entries,
       onlyMissing: flags.onlyMissing === true,
     };
-    const show = (step: Step) => (flags.apply && !asks) || preview(step, plan, flags);
+    const comparison = (by !== undefined && (await changes?.narrow(whole))) || whole;
+    const shown = new Preview(flags, changes);
+    const show = (step: Step) => isShown && shown.step(step, plan);
     const [stored, checked] = [new StoredBatches(), new StoredBatches()];
     try {
       for await (const batch of plan.batches(comparison, show)) {
         if (flags.apply) await stored.add(batch);
       }
-      say(`from revision ${stateText(present)} back to ${stateText(past)}: ${plan.summary}`);
+      const kept = await shown.end(isShown);
+      say(`from revision ${stateText(present)} back to ${stateText(past)}: ${plan.summary}${kept}`);
       if (plan.writes === 0) return exitCodes.ok;
       if (plan.writesKubernetes) say(kubernetesWarning);
       const again = `${commandTo(past.revision, flags)} --as-of ${present.revision} --apply`;
@@ -118,7 +135,7 @@ export const undo = clientCommand('undo', {
       for await (const batch of isStale ? stored : [])
         await checked.add(await sparingDeletions(batch, wasWritten));
       // Said before the first write, because an interrupt can come at any time.
-      const { onlyMissing, timeline, ...sameKeys } = flags;
+      const { onlyMissing, timeline, by: _by, ...sameKeys } = flags;
       say(`to revert this undo: ${commandTo(revision, sameKeys)}`);
       return await write(
         client,
@@ -135,23 +152,20 @@ function stateText({ revision, time }: StateAt): string {
   return time === undefined ? `${revision}` : `${revision} (${new Date(time).toJSON()})`;
 }
 
-/** A script reads one key from each line, so outside a terminal the differences go to stderr. */
-async function preview(step: Step, { writes }: Plan, flags: Flags): Promise<void> {
-  const { action, key, value, present } = step;
-  if (flags.output === 'json') {
-    const values = { value: value && toBase64(value), present: present && toBase64(present) };
-    return printPaced(JSON.stringify({ action, key: toBase64(key), ...values }));
-  }
-  await printPaced(lineOf(action, key, flags));
-  if (action === 'skip' || writes > differencesMax + 1) return;
-  const lines =
-    writes > differencesMax ? ['(--output json has the further values)'] : differenceOf(step);
-  const text = lines.map((line) => `        ${escaped(line)}`);
-  for (const line of text) await (process.stdout.isTTY ? printPaced : say)(line);
-}
-
-async function momentOf(client: KeychainClient, { toRevision, toTime }: Flags): Promise<Moment> {
+async function momentOf(
+  client: KeychainClient,
+  prefix: Uint8Array,
+  { toRevision, toTime, by }: Flags,
+): Promise<Moment> {
   if (toRevision !== undefined) return { revision: toRevision };
+  if (toTime === undefined && by !== undefined) {
+    const { historyFrom } = await client.history(prefix.length > 0 ? prefix : '/', { limit: 1 });
+    if (historyFrom > 1)
+      say(
+        `history begins at revision ${historyFrom}: for older changes, add --to-time and ${await archiveOption(client)}`,
+      );
+    return { revision: Math.max(1, historyFrom) };
+  }
   if (toTime === undefined) {
     const message = `name the past state with --to-revision or --to-time; \`${ownName()} history KEY\` lists the revisions of a key`;
     throw new KeychainError('BAD_REQUEST', message);
@@ -173,28 +187,24 @@ async function readPast(
   prefix: Uint8Array,
   flags: Flags,
 ): Promise<StateAt> {
-  const { archive: url, archiveKeyFile, timeline } = flags;
-  const moment = await momentOf(client, flags);
+  const { archive: url, timeline } = flags;
+  const moment = await momentOf(client, prefix, flags);
   try {
     if (timeline === undefined) return await readHistory(client, prefix, moment);
   } catch (thrown) {
     const { reason, message } = KeychainError.from(thrown);
     if (reason !== 'COMPACTED') throw thrown;
     if (url === undefined)
-      throw new KeychainError(reason, `${message}; --archive URL reads older states`);
+      throw new KeychainError(
+        reason,
+        `${message}; ${await archiveOption(client)} reads older states`,
+      );
     say(`${message}; reading the archive`);
   }
   if (url === undefined) throw new KeychainError('BAD_REQUEST', '--timeline needs --archive');
-  const { openArchive } = await import('../../copy/archive/open.js');
   const { readKeys } = await import('../../copy/archive/reader.js');
-  const clusterId = toHex((await client.members({ stale: true })).clusterId);
-  const archive = await openArchive({ archive: url, archiveKeyFile });
-  return readKeys(archive.with({ outageMs: readerOutageMs, notice: say }), {
-    ...moment,
-    prefix,
-    timeline,
-    clusterId,
-  }).finally(() => archive.close());
+  const { archive, ...place } = await openClusterArchive(client, url, flags);
+  return readKeys(archive, { ...moment, ...place, prefix }).finally(() => archive.close());
 }
 
 function readPresent(client: KeychainClient, prefix: Uint8Array, flags: Flags): Promise<StateAt> {
@@ -246,11 +256,6 @@ async function write(
   return kept === 0 ? exitCodes.ok : exitCodes.notFound;
 }
 
-function lineOf(action: string, key: Uint8Array, flags: Flags): string {
-  if (flags.output === 'json') return JSON.stringify({ action, key: toBase64(key) });
-  return `${action.padEnd(6)}  ${escaped(textOrHex(key))}`;
-}
-
 /** A preview of the same keys in the same cluster. It names a revision, since "10m ago" moves. */
 function commandTo(revision: number, flags: Flags): string {
   const { '--endpoints': endpoints, ...login } = flagsToReach(flags);
@@ -265,6 +270,7 @@ function commandTo(revision: number, flags: Flags): string {
     '--timeline': flags.timeline,
     '--prefix': flags.prefix,
     '--base64': flags.base64,
+    '--by': flags.by,
     '--only-missing': flags.onlyMissing,
     '--to-revision': String(revision),
   };

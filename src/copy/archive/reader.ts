@@ -97,7 +97,7 @@ export async function readKeys(
 }
 
 /** The entries from the first snapshot to the target. Throws CORRUPT at a hole, and BAD_REQUEST for a doubtful time. */
-async function* entriesAfter(
+export async function* entriesAfter(
   link: SnapshotLink,
   located: Located,
   progress: ReadProgress,

@@ -71,4 +71,18 @@ export const authors: readonly Mutant[] = [
     "origin === 'author' ?",
     "origin !== '' ?",
   ),
+  one(
+    'authors: undo overwrites a later change of others',
+    'undo --by',
+    'copy/undo/authors.ts',
+    'last.own > last.other &&',
+    'last.own > 0 &&',
+  ),
+  one(
+    'authors: undo takes back an earlier change of others',
+    'undo --by',
+    'copy/undo/authors.ts',
+    'revision !== other ||',
+    'revision >= other ||',
+  ),
 ];
