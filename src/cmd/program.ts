@@ -98,11 +98,14 @@ function withoutWildGuess(text: string): string {
 const server = command('server', {
   help: 'Run a server. A cluster has one on each machine.',
   examples: [
+    'server',
     'server --config /etc/keychaindb/server.json',
     'server --id s1 --data-dir data --listen 127.0.0.1:7400 --peer-listen 127.0.0.1:7100 --cluster s1=127.0.0.1:7100',
   ],
   flags: serverFlags,
   logsWarnings: true,
+  notes:
+    "\nWithout flags it runs one server as etcd does: at localhost:2379, with its data in default.etcd. It also takes etcd's flags.",
   adapt: acceptEtcdFlags,
   async run(_, flags) {
     const { runServer } = await import('./roles.js');

@@ -225,6 +225,7 @@ function nodeOf(flags: Omit<NodeFlags, 'coordinators'>): NodeConfig {
     bytesMax: flags.logBytesMax,
     entriesMax: flags.logEntriesMax,
     ...(historyAge !== undefined && { historyAgeMs: historyAge }),
+    ...(flags.historyRevisions !== undefined && { historyRevisions: flags.historyRevisions }),
     ...(quotaBytes > 0 && { quotaBytes }),
   };
   return {

@@ -32,6 +32,8 @@ export interface UnaryMethod extends AnyMethod {
 export interface StreamMethod extends AnyMethod {
   readonly kind: 'stream';
   accept(call: Call, channel: Channel<unknown>): ChannelHandler<unknown>;
+  /** The status with which gRPC ends the stream after an error that has none, such as a full pool of streams. */
+  readonly errorOf?: ((thrown: unknown) => StatusError) | undefined;
 }
 
 /** Refuses a request by its length, before it has arrived. */

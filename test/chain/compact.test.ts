@@ -65,6 +65,23 @@ t.test('the compaction of a state that is still to come does nothing', async (t)
   t.equal(c.stateOf(c.ask('b', 2)), 2);
 });
 
+t.test('the head keeps a number of revisions, and compacts every five minutes', async (t) => {
+  const c = new PureCluster();
+  c.bounds = { ...logBoundsDefault, historyRevisions: 2 };
+  c.serve({ ...view(1, 'a b'), records: 1 });
+  for (const value of '12345') c.put('a', 'x', value);
+  c.pass(290_000);
+  t.equal(c.stateOf(c.ask('b', 2)), 2);
+  c.pass(20_000);
+  t.same(
+    [3, 4].map((revision) => c.stateOf(c.ask('b', revision))),
+    ['COMPACTED', 4],
+  );
+  c.put('a', 'x', '6');
+  c.pass(10_000);
+  t.equal(c.stateOf(c.ask('b', 4)), 4);
+});
+
 t.test('the head compacts states when they are too old', async (t) => {
   const c = chainOf('a b', 10_000);
   c.put('a', 'x', '1');

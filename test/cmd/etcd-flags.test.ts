@@ -1,4 +1,5 @@
 import { execFile, execFileSync } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,6 +10,7 @@ import { addressOf } from '../../src/base/address.js';
 import type { ServerFlags } from '../../src/cmd/flags/role-flags.js';
 import { program } from '../../src/cmd/program.js';
 import { freeAddresses } from '../../src/net/socket/free-ports.js';
+import { until } from '../../tools/lab/base/until.js';
 import { Lab, main } from '../../tools/lab/processes/cluster.js';
 import { filesOf } from '../../tools/lab/processes/command-lines.js';
 
@@ -30,7 +32,7 @@ async function flagsOf(line: string): Promise<ServerFlags | undefined> {
     .action((flags: ServerFlags) => {
       found = flags;
     });
-  await root.parseAsync(['server', ...line.split(' ')], { from: 'user' });
+  await root.parseAsync(['server', ...(line === '' ? [] : line.split(' '))], { from: 'user' });
   return found;
 }
 
@@ -70,14 +72,92 @@ t.test("etcd's defaults apply to its command lines alone", async (t) => {
     dataDir: 'default.etcd',
     initialCluster: new Map([['default', 'localhost:2380']]),
   });
+  const lone = { id: 'default', listen: 'localhost:2379', peerListen: 'localhost:2380' };
+  t.has(await flagsOf(''), { ...lone, dataDir: 'default.etcd' });
+  t.has(await flagsOf('--data-dir d'), { ...lone, dataDir: 'd' });
+  await t.rejects(
+    flagsOf('--id s1 --listen a:1 --peer-listen a:2 --data-dir d --quota-backend-bytes=-1'),
+  );
   await t.rejects(flagsOf('--listen 127.0.0.1:1'), /required option '--id/);
 });
 
+t.test("etcd's syntax and special values are read as etcd reads them", async (t) => {
+  for (const [line, expected] of [
+    ['-name s2 -data-dir=e -client-cert-auth=T', { id: 's2', dataDir: 'e', clientCertAuth: true }],
+    [
+      '--listen-client-urls http://a:1,http://b:1 --listen-client-urls http://c:1',
+      { extraListen: undefined },
+    ],
+    ['--cert-file= --initial-cluster= --tls-min-version= --auth-token=', { certFile: undefined }],
+    ['--name= --data-dir=', { id: 'default', dataDir: 'default.etcd' }],
+    ['--quota-backend-bytes -1', { quotaBackendBytes: undefined }],
+    ['--auto-compaction-retention 0s --auto-compaction-mode=', { historyAge: undefined }],
+    ['--auto-compaction-retention 1h0m0s', { historyAge: 3_600_000 }],
+    [
+      '--auto-compaction-retention 1000 --auto-compaction-mode revision',
+      { historyRevisions: 1_000, historyAge: undefined },
+    ],
+    ['--watch-progress-notify-interval 0 --auth-token-ttl 0', { authTokenTtl: undefined }],
+    [
+      '--max-request-bytes 33554432 --max-txn-ops 32768',
+      { maxRequestBytes: 10 << 20, maxTxnOps: 4_096 },
+    ],
+    ['--log-level panic', { logLevel: 'fatal' }],
+    ['--advertise-client-urls http://0.0.0.0:1', { advertiseClientUrls: undefined }],
+    ['--listen-peer-urls http://0.0.0.0:2', { peerListen: '0.0.0.0:2', advertise: 'localhost:2' }],
+    ['--listen-peer-urls http://127.0.0.1:2,http://a:2', { peerListen: 'a:2' }],
+    ['--initial-cluster s1=http://a:2,s1=http://a:3', { initialCluster: new Map([['s1', 'a:2']]) }],
+  ] as const) {
+    const flags: Record<string, unknown> = { ...(await flagsOf(`${place} ${line}`)) };
+    t.strictSame(
+      Object.keys(expected).map((name) => flags[name]),
+      Object.values(expected),
+      line,
+    );
+  }
+});
+
+t.test("etcd's configuration file wins over the flags", async (t) => {
+  const dir = t.testdir({
+    'etcd.conf': `
+name: 'm1'
+data-dir:
+listen-client-urls: https://a:1,https://b:1
+experimental-watch-progress-notify-interval: 2000000000
+discovery-fallback: proxy
+log-outputs: [stderr]
+no-such-key: 1
+client-transport-security: { cert-file: c.crt, client-cert-auth: true, auto-tls: false }
+peer-transport-security:
+  cert-file: p.crt
+  allowed-cn: [etcd, peer]
+`,
+    empty: '# name: m1\n',
+    'crl.json': '{"client-transport-security": {"allowed-hostname": ["a"]}}',
+    broken: 'name: [',
+  });
+  t.has(await flagsOf(`--name other --data-dir d --insecure -config-file ${dir}/etcd.conf`), {
+    id: 'm1',
+    dataDir: 'd',
+    insecure: true,
+    extraListen: ['b:1'],
+    watchProgressNotifyInterval: 2_000,
+    certFile: 'c.crt',
+    clientCertAuth: true,
+    peerCertFile: 'p.crt',
+    peerCertAllowedCn: ['etcd', 'peer'],
+  });
+  t.match(warnings.join(), /no-such-key in .*etcd.conf is ignored/);
+  t.has(await flagsOf(`--config-file ${dir}/empty`), { id: 'default' });
+  await t.rejects(flagsOf(`--config-file ${dir}/crl.json`), /allowed-hostname in .*no such check/);
+  await t.rejects(flagsOf(`--config-file ${dir}/broken`), /config file .*broken: it is not YAML/);
+  await t.rejects(flagsOf(`--config-file ${dir}/absent`), /absent/);
+});
+
 t.test('a flag that only tunes etcd gets a warning', async (t) => {
-  const line =
-    '--pre-vote --snapshot-count 9 --auto-compaction-retention 1 --auto-compaction-mode revision --auto-tls=false';
-  t.equal((await flagsOf(`${place} ${line}`))?.historyAge, undefined);
-  t.match(warnings, [/--pre-vote is ignored/, /--log-bytes-max/, /--log-entries-max/]);
+  const line = '--pre-vote --snapshot-count 9 --max-txn-ops 5000 --auto-tls=false';
+  await flagsOf(`${place} ${line}`);
+  t.match(warnings, [/--pre-vote is ignored/, /--log-bytes-max/, /is read as --max-txn-ops=4096/]);
 });
 
 t.test("etcd's variables are read if a flag asks for it", async (t) => {
@@ -112,7 +192,7 @@ t.test(
       ['--listen-client-urls https://a:1,http://b:1', /all addresses have TLS, or none/],
       ['--force-new-cluster --client-crl-file f', /recover.*\n.*no such check/],
       ['--cipher-suites TLS_RSA_WITH_AES_128_CBC_SHA', /name one of TLS_ECDHE/],
-      ['--max-request-bytes 10485761', /--max-request-bytes.*10485760 bytes/s],
+      ['--auto-compaction-mode size', /periodic or revision/],
       ['--name', /its value is missing/],
       ['--nonsense', /unknown option/],
     ] as const) {
@@ -174,4 +254,20 @@ t.test('a server has several client URLs, a plain port for monitors, and TLS 1.2
   server.group = ['--initial-cluster-state=existing'];
   await lab.launch();
   t.equal((await lab.client().get('a'))?.version, 1);
+});
+
+t.test('writes go on within a quota if a number of revisions is kept', async (t) => {
+  const lab = await Lab.found({
+    count: 1,
+    flags: [
+      '-auto-compaction-mode=revision',
+      '-auto-compaction-retention=5',
+      `-quota-backend-bytes=${8 << 20}`,
+    ],
+  });
+  t.teardown(() => lab.stop());
+  const client = lab.client();
+  for (let count = 0; count < 50; count += 1)
+    await until('a put', () => client.put('a', randomBytes(400_000)));
+  t.ok((await client.history('a')).historyFrom > 20);
 });

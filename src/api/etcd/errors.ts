@@ -118,6 +118,32 @@ export function failStream(channel: Pick<Channel<never>, 'close'>, thrown: unkno
   channel.close(error.message, new KeychainError(reason, error.message, {}, error));
 }
 
+/**
+ * etcd's clients resume a watch or a keepalive only if its stream ends with UNAVAILABLE, and not with the text "no leader". So every
+ * end is such a one, except in these cases. (`LeaderCheck` also ends for good the streams that require a leader.)
+ */
+const finalCodes: readonly status[] = [
+  // The same request would fail again.
+  status.INVALID_ARGUMENT,
+  status.PERMISSION_DENIED,
+  // A request of the stream had no valid token: clients log in again when they see this code.
+  status.UNAUTHENTICATED,
+];
+
+/** The error that ends a stream which clients resume. */
+export function endOfResumable(thrown: unknown): EtcdError {
+  const error = toEtcdError(thrown);
+  if (finalCodes.includes(error.code)) return error;
+  if (error.message === etcdError('noLeader').message) return etcdError('timedOut');
+  const isOwn = thrown instanceof KeychainError && error.code !== status.UNAVAILABLE;
+  return resumedAfter(isOwn ? { message: `etcdserver: ${thrown.message}` } : error);
+}
+
+/** The same text, with the code after which clients try again. */
+export function resumedAfter({ message }: Pick<Error, 'message'>): EtcdError {
+  return new EtcdError(status.UNAVAILABLE, message);
+}
+
 export function reasonOf(thrown: unknown): Reason {
   return KeychainError.from(thrown).reason;
 }

@@ -19,7 +19,7 @@ import { EtcdCall, type EtcdContext, type Translation, translation } from './cal
 import { type ClusterOptions, clusterTranslations } from './cluster.js';
 import type { PreviousValues } from './deferred-events.js';
 import { lengthOf, type Piece, partsOf } from './encoded.js';
-import { EtcdError, etcdError, toEtcdError } from './errors.js';
+import { EtcdError, endOfResumable, etcdError, toEtcdError } from './errors.js';
 import { isOneKey } from './keys.js';
 import { acceptKeepAlives, leaseTranslations } from './lease.js';
 import { acceptObservers, lockTranslations } from './locks.js';
@@ -133,6 +133,13 @@ const waitingPaths: ReadonlySet<string> = new Set([
   ElectionService.campaign.path,
 ]);
 
+/** Streams that clients open again when they end. */
+const resumedPaths: ReadonlySet<string> = new Set([
+  WatchService.watch.path,
+  LeaseService.leaseKeepAlive.path,
+  ElectionService.observe.path,
+]);
+
 interface Counted {
   readonly method: Method;
   readonly counts: MethodCounts;
@@ -231,7 +238,8 @@ function streamMethod<Request, Response>(
     call.whenGone(() => counts.ended(statusOf(call)));
     return accept(call, channel);
   });
-  return { method, counts };
+  const errorOf = resumedPaths.has(definition.path) ? endOfResumable : undefined;
+  return { method: { ...method, errorOf }, counts };
 }
 
 function statusOf({ ending }: Call): status {

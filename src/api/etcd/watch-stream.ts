@@ -11,14 +11,7 @@ import type { ClientWatches } from '../../rpc/retry/watches.js';
 import type { Acceptor, Channel, ChannelHandler } from '../../rpc/streams/channel.js';
 import type { EtcdCall } from './call.js';
 import type { PreviousValues } from './deferred-events.js';
-import {
-  etcdError,
-  failStream,
-  isAboutUser,
-  reasonOf,
-  refusalText,
-  toEtcdError,
-} from './errors.js';
+import { endOfResumable, etcdError, failStream, isAboutUser, refusalText } from './errors.js';
 import { type AskedKeys, isEmptyRange, isOneKey, rangeOf } from './keys.js';
 import { lacksLeader, newestRevision } from './revision.js';
 import { StreamProgress } from './stream-progress.js';
@@ -141,7 +134,7 @@ class WatchStream implements ChannelHandler<WatchRequest> {
 
   /** The client goes on at another server. */
   #end(thrown: unknown): void {
-    failStream(this.#channel, seemsFinal(thrown) ? etcdError('timedOut') : thrown);
+    failStream(this.#channel, endOfResumable(thrown));
   }
 
   #create(request: WatchCreateRequest, call: EtcdCall, refusal: string | undefined): void {
@@ -224,16 +217,6 @@ class WatchStream implements ChannelHandler<WatchRequest> {
     this.#notified.delete(watcher);
     this.#progress.ended(watcher);
   }
-}
-
-/**
- * These errors are transient, but the Go client or jetcd would not retry after them. etcd says "no leader" only on streams that
- * require one, and `LeaderCheck` ends those.
- */
-function seemsFinal(thrown: unknown): boolean {
-  const reason = reasonOf(thrown);
-  if (reason === 'OVERLOADED' || reason === 'NO_CHAIN') return true;
-  return toEtcdError(thrown).message === etcdError('noLeader').message;
 }
 
 function startOf(

@@ -12,7 +12,7 @@ import {
   isDeferred,
   type PreviousValues,
 } from './deferred-events.js';
-import { isAboutUser, refusalText, toEtcdError } from './errors.js';
+import { isAboutUser, refusalText, resumedAfter, toEtcdError } from './errors.js';
 import { eventOf } from './keys.js';
 import type { Positioned } from './stream-progress.js';
 import type { WatchSender } from './watch-sender.js';
@@ -37,7 +37,7 @@ export interface WatcherOptions {
   /** The watch is over. */
   ended(): void;
   /** This process serves no watches any more. */
-  lost(error: KeychainError): void;
+  lost(error: Error): void;
 }
 
 /** Tells a client of the changes for one watch. */
@@ -139,10 +139,10 @@ export class Watcher implements WatchReader, Positioned {
   /** The changes that the client wants may not be there any more. Then the answer names the first revision that is. */
   refuse(error: KeychainError): void {
     const { id, header, sender, ended, lost } = this.#options;
-    // A void token ends all watches of the stream alike, and after the end of its stream a client logs in again.
+    // A void token ends all watches of the stream alike. The token was valid when they began, so the client resumes them, and logs in again.
     const isVoid = error.reason === 'TOKEN_REVOKED' || error.reason === 'TOKEN_INVALID';
     if (error.status === 'UNAVAILABLE' || isVoid) {
-      lost(error);
+      lost(isVoid ? resumedAfter(toEtcdError(error)) : error);
       return;
     }
     this.#takePast();

@@ -9,6 +9,8 @@ export interface LogBounds {
   readonly entriesMax: number;
   /** Milliseconds after which the head compacts a state; absent: when the log is full. */
   readonly historyAgeMs?: number;
+  /** Revisions that the head keeps when it compacts at intervals; absent: it does not. */
+  readonly historyRevisions?: number;
   /** Bytes of all kept versions at which the head refuses more (R31); absent: no quota. */
   readonly quotaBytes?: number;
 }

@@ -4,6 +4,7 @@ import { isHead } from '../../model/view.js';
 import type { Ledger } from '../ledger/ledger.js';
 import { appendOwn } from './own-entry.js';
 import { fillOf } from './retention.js';
+import { isTight } from './space.js';
 import type { NodeState } from './state.js';
 import { type Turn, viewAsHead } from './turn.js';
 
@@ -14,6 +15,8 @@ import { type Turn, viewAsHead } from './turn.js';
 
 /** How many times within the age limit the head notes the newest revision. */
 const marksInAge = 10;
+/** Between two compactions by the number of revisions. As in etcd, a slow reader has minutes, however few revisions are kept. */
+const revisionsIntervalMs = { usual: 300_000, shortOfSpace: 1_000 };
 
 /** Where history begins after the newest entry. */
 export function historyFromAfter({ historyFrom, staged }: Ledger): number {
@@ -46,7 +49,7 @@ export function markLoss(turn: Turn, active: View): void {
   );
 }
 
-/** The head makes history begin later by itself: at the newest state that is too old, or when its log is full. */
+/** The head makes history begin later by itself: at the newest state that is too old, at a number of revisions, or when its log is full. */
 export function compactHistory(turn: Turn, now: number, wall: number): void {
   const { state } = turn;
   const { ledger } = state;
@@ -54,11 +57,12 @@ export function compactHistory(turn: Turn, now: number, wall: number): void {
   if (active === undefined) {
     // A later head begins anew: an old state may last twice as long.
     state.historyMarks.length = 0;
+    state.revisionsCompactedAt = undefined;
     return;
   }
   // Record level 0 has no history, and no such entry.
   if (active.records === 0) return;
-  const revision = Math.max(tooOld(state, now), tooMany(state));
+  const revision = Math.max(tooOld(state, now), beyondCount(state, now), tooMany(state));
   if (revision <= ledger.historyFrom) return;
   // The head waits until the entry before this one is committed.
   if (historyFromAfter(ledger) > ledger.historyFrom) return;
@@ -87,4 +91,17 @@ function tooOld({ historyMarks: marks, bounds, ledger }: NodeState, now: number)
   const old = marks.findLastIndex((mark) => now - mark.now >= historyAgeMs);
   marks.splice(0, old);
   return old < 0 ? 0 : (marks[0]?.revision ?? 0);
+}
+
+/** The oldest of the revisions that are kept by their number; 0: no such compaction is due. */
+function beyondCount(state: NodeState, now: number): number {
+  const { historyRevisions, quotaBytes = 0 } = state.bounds;
+  if (historyRevisions === undefined) return 0;
+  state.revisionsCompactedAt ??= now;
+  // A small quota is tight from the start.
+  const isShort = isTight(state) && state.space.reading.dataBytes > quotaBytes / 2;
+  if (now - state.revisionsCompactedAt < revisionsIntervalMs[isShort ? 'shortOfSpace' : 'usual'])
+    return 0;
+  state.revisionsCompactedAt = now;
+  return state.ledger.committedRevision - historyRevisions;
 }

@@ -367,6 +367,8 @@ export interface NodeState {
   lastPromiseRound: number;
   /** Of a head that compacts by age: the newest state at each of these times, oldest first. */
   readonly historyMarks: HistoryMark[];
+  /** Of a head that compacts by the number of revisions: when it last did, or became the head. */
+  revisionsCompactedAt?: number | undefined;
   /** Head only: tells which clients are silent. */
   readonly silence: Silence;
   readonly leaseTimes: LeaseTimes;

@@ -1,4 +1,7 @@
-import { switchIn } from '../../base/typed-values.js';
+import { endpointOf, isWildcard } from '../../base/address.js';
+import { valueBytesCeiling } from '../../base/limits.js';
+import { durationIn, switchIn } from '../../base/typed-values.js';
+import { txnPartsMax } from '../../model/operations/txn-check.js';
 import { isBareNumber, list } from './parsers.js';
 
 /*
@@ -6,9 +9,19 @@ import { isBareNumber, list } from './parsers.js';
  * etcd is ignored with a warning. One that affects safety or access, and that we cannot honour, is refused.
  */
 
+/** A flag, a variable or a key of the configuration file. */
+export interface EtcdSetting {
+  /** Of the flag, without dashes and `experimental-` in front. */
+  readonly name: string;
+  /** As the operator wrote it. */
+  readonly source: string;
+  readonly value: string;
+}
+
 /** The words of our command line that stand for the flag, or a text that says what to do. */
 export type Verdict =
   | readonly string[]
+  | { readonly changed: string; readonly because: string }
   | { readonly ignored: string }
   | { readonly refused: string };
 
@@ -35,6 +48,20 @@ const oneUrl =
       ? { refused: `${ours} takes one address; 0.0.0.0:PORT stands for all` }
       : [`${ours}=${value}`];
 
+const oneAddress = 'a server has one address for its peers';
+
+/** Of several URLs of one member, the one that other machines are most likely to reach. */
+function reachable(urls: readonly string[]): string {
+  return urls.find((url) => !/\/\/(localhost|127\.|\[::1\])/i.test(url)) ?? urls[0] ?? '';
+}
+
+const peerUrl =
+  (ours: string): Rule =>
+  (value) => {
+    const word = `${ours}=${reachable(list(value))}`;
+    return list(value).length > 1 ? { changed: word, because: oneAddress } : [word];
+  };
+
 function clientUrls(value: string): Verdict {
   if (/http:\/\//i.test(value) && /https:\/\//i.test(value))
     return {
@@ -44,9 +71,18 @@ function clientUrls(value: string): Verdict {
   return [`--listen=${first}`, ...(others.length > 0 ? [`--extra-listen=${others.join()}`] : [])];
 }
 
+function isZero(value: string): boolean {
+  return Number(value) === 0 || durationIn(value) === 0;
+}
+
 function retention(value: string, all: ReadonlyMap<string, string>): Verdict {
-  if (value === '0' || (all.get('auto-compaction-mode') ?? 'periodic') !== 'periodic') return [];
-  return [`--history-age=${value}${isBareNumber(value) ? 'h' : ''}`];
+  if (isZero(value)) return [];
+  if (all.get('auto-compaction-mode') !== 'revision')
+    return [`--history-age=${value}${isBareNumber(value) ? 'h' : ''}`];
+  // etcd keeps as many revisions as such a duration has nanoseconds.
+  return durationIn(value) === undefined
+    ? [`--history-revisions=${value}`]
+    : { ignored: 'in revision mode it is a number of revisions' };
 }
 
 /** Our tokens are always signed, so only the lifetime of etcd's `jwt` matters. */
@@ -61,14 +97,19 @@ const rules: readonly (readonly [names: RegExp, rule: Rule])[] = [
   [/^name$/, (value) => [`--id=${value}`]],
   [/^listen-client-urls$/, clientUrls],
   [/^listen-client-http-urls$/, oneUrl('--http')],
-  [/^listen-peer-urls$/, oneUrl('--peer-listen')],
-  [/^initial-advertise-peer-urls$/, oneUrl('--advertise')],
+  [/^listen-peer-urls$/, peerUrl('--peer-listen')],
+  [/^initial-advertise-peer-urls$/, peerUrl('--advertise')],
   [/^initial-cluster-state$/, unless('new', unless('existing', refused('it is new or existing')))],
   [/^auto-compaction-retention$/, retention],
+  [
+    /^auto-compaction-mode$/,
+    unless('periodic', unless('revision', refused('it is periodic or revision'))),
+  ],
+  // etcd-config-file.ts has read it.
+  [/^config-file$/, () => []],
   [/^auth-token$/, unless('simple', tokens)],
 
-  [/^config-file$/, refused('use --config, with the names of our flags')],
-  [/^discovery/, refused('name the servers in --cluster')],
+  [/^discovery(-srv|-endpoints|-token)?$/, refused('name the servers in --cluster')],
   [/^proxy$/, unless('off', refused('use `keychaindb proxy`'))],
   [/^force-new-cluster$/, unless(false, refused('use `keychaindb recover`'))],
   [/^(peer-)?auto-tls$/, unless(false, refused('make certificates with `keychaindb certs`'))],
@@ -92,10 +133,6 @@ const rules: readonly (readonly [names: RegExp, rule: Rule])[] = [
   // The start script of Bitnami's image enables auth with it.
   [/^root-password(-file)?$/, refused('enable users with `keychaindb auth apply`')],
 
-  [
-    /^auto-compaction-mode$/,
-    unless('periodic', ignored('so is its retention; use --log-entries-max COUNT')),
-  ],
   [/^heartbeat-interval$/, ignored('see --heartbeat-ms')],
   [/^election-timeout$/, ignored('see --detection-ms and --election-ms')],
   [/^initial-cluster-token$/, ignored('each cluster has an id of its own')],
@@ -116,12 +153,47 @@ const rules: readonly (readonly [names: RegExp, rule: Rule])[] = [
   [/distributed-tracing/, ignored('see --otlp and --trace-ratio')],
   [/^warning-/, ignored('see --slow')],
   [/^unsafe-no-fsync$/, ignored('every write is synced')],
-  [/^enable-v2$/, unless(false, ignored('only the API of version 3 is served'))],
+  [/^enable-v2(v3)?$/, unless(false, ignored('only the API of version 3 is served'))],
   [
-    /^(backend-|bootstrap-defrag|grpc-keepalive-|socket-reuse-|raft-|proxy-|enable-lease-checkpoint)|^(bcrypt-cost|downgrade-check-time|enable-pprof|feature-gates|initial-election-tick-advance|max-concurrent-streams|max-learners|memory-mlock|metrics|pre-vote|self-signed-cert-validity|stop-grpc-service-on-defrag|strict-reconfig-check|txn-mode-write-with-shared-buffer|v2-deprecation)$/,
+    /^(backend-|discovery-|bootstrap-defrag|grpc-keepalive-|socket-reuse-|raft-|proxy-|enable-lease-checkpoint)|^(bcrypt-cost|downgrade-check-time|enable-pprof|feature-gates|initial-election-tick-advance|max-concurrent-streams|max-learners|memory-mlock|metrics|pre-vote|self-signed-cert-validity|stop-grpc-service-on-defrag|strict-reconfig-check|txn-mode-write-with-shared-buffer|v2-deprecation)$/,
     ignored('KeychainDB has no such setting'),
   ],
 ];
+
+const atMost =
+  (most: number) =>
+  (value: string, flag: string): Verdict | undefined =>
+    Number(value) > most ? { changed: `${flag}=${most}`, because: 'that is the limit' } : undefined;
+
+/** Values that etcd takes for the flags that we have, too. Undefined: the value means the same here. */
+const specialValues: Readonly<
+  Record<string, (value: string, flag: string) => Verdict | undefined>
+> = {
+  'quota-backend-bytes': (value) => (Number(value) < 0 ? [] : undefined),
+  'max-request-bytes': atMost(valueBytesCeiling),
+  'max-txn-ops': atMost(txnPartsMax),
+  'auth-token-ttl': (value) => (isZero(value) ? [] : undefined),
+  'watch-progress-notify-interval': (value) =>
+    isZero(value) || value.startsWith('-') ? [] : undefined,
+  'log-level': (value, flag) => [`${flag}=${value.toLowerCase().replace(/^d?panic$/, 'fatal')}`],
+  'advertise-client-urls': (value, flag) => {
+    const named = list(value).filter((url) => !isWildcard(endpointOf(url).address));
+    return named.length > 0 ? [`${flag}=${named}`] : { ignored: 'no client can dial that address' };
+  },
+  'initial-cluster': (value, flag) => {
+    const nameOf = (item: string): string => item.split('=', 1)[0] ?? '';
+    const items = list(value);
+    const names = [...new Set(items.map(nameOf))];
+    if (names.length === items.length) return undefined;
+    const chosen = names.map((name) => reachable(items.filter((item) => nameOf(item) === name)));
+    return { changed: `${flag}=${chosen}`, because: oneAddress };
+  },
+};
+
+/** For one of our own flags on a command line of etcd. */
+export function verdictOnShared(name: string, value: string): Verdict {
+  return specialValues[name]?.(value, `--${name}`) ?? [`--${name}=${value}`];
+}
 
 /** Undefined: etcd has no such flag. @param name without dashes and `experimental-` in front */
 export function ruleFor(name: string): Rule | undefined {
@@ -130,7 +202,7 @@ export function ruleFor(name: string): Rule | undefined {
 
 /** Does the flag stand without a value? */
 export function isEtcdSwitch(name: string): boolean {
-  return /^(enable-|socket-reuse-|peer-skip-|discovery-insecure|stop-grpc-|txn-mode-)|(auto-tls|-check|-enabled)$|^(debug|force-new-cluster|initial-election-tick-advance|memory-mlock|pre-vote|unsafe-no-fsync)$/.test(
+  return /^(enable-(?!v2v3)|socket-reuse-|peer-skip-|discovery-insecure|stop-grpc-|txn-mode-)|(auto-tls|-check|-enabled)$|^(debug|force-new-cluster|initial-election-tick-advance|memory-mlock|pre-vote|unsafe-no-fsync)$/.test(
     name,
   );
 }

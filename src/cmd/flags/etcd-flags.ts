@@ -1,84 +1,132 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Command, Option } from 'commander';
+import { addressOf, isWildcard } from '../../base/address.js';
 import { switchIn } from '../../base/typed-values.js';
-import { isEtcdSwitch, ruleFor } from './etcd-flag-rules.js';
+import {
+  type EtcdSetting,
+  isEtcdSwitch,
+  ruleFor,
+  type Verdict,
+  verdictOnShared,
+} from './etcd-flag-rules.js';
 import type { ServerFlags } from './role-flags.js';
 
-/* Lets a command line and an environment that were written for etcd start `keychaindb server`. */
+/*
+ * Lets a command line, an environment and a configuration file that were written for etcd start `keychaindb server`.
+ *
+ * A command line is etcd's if it has a flag that only etcd has, or a flag with one dash, or if nothing places the server by our own
+ * flags. Then etcd's defaults apply, and so does its reading of special values. Any other command line is left as it is.
+ */
 
-/** A flag or variable of etcd that we lack. */
-interface EtcdSetting {
-  readonly name: string;
-  /** As the operator wrote it. */
-  readonly source: string;
-  readonly value: string;
-}
-
-/** A string is a word of our own command line. */
+/** A string is a word that is no known flag. */
 type Item = string | EtcdSetting;
+
+/** Without any of these flags, from any source, a server needs etcd's defaults. */
+const placingFlags = ['id', 'listen', 'peer-listen', 'cluster', 'join', 'replace'];
 
 export function acceptEtcdFlags(command: Command): void {
   const parseOptions = command.parseOptions.bind(command);
-  let given: ReadonlyMap<string, string> = new Map();
+  let ofFile: readonly EtcdSetting[] = [];
+  /** Undefined: the command line is ours. */
+  let given: ReadonlyMap<string, string> | undefined;
+  // Without a file, parsing stays synchronous.
+  command.parent?.hook('preSubcommand', ({ args }, next) => {
+    const file = next === command ? fileIn(command, args.slice(1)) : undefined;
+    if (!file) return undefined;
+    return import('./etcd-config-file.js').then(({ etcdSettingsIn }) => {
+      // A key without a value does not hide a flag.
+      ofFile = etcdSettingsIn(file).filter(({ value }) => value !== '');
+    });
+  });
   command.parseOptions = (words) => {
-    const items = itemsOf(command, words);
-    given = valuesOf(items);
-    if (given.size > 0) setEtcdDefaults(command, given.get('name'));
-    return parseOptions(translate(command, items));
+    const variables = variablesOf(command);
+    const isAsked = readsVariables(command, words);
+    if (!isAsked && variables.length > 0) {
+      const names = variables.map(({ source }) => source).sort();
+      warn(command, `${names.join(', ')}: etcd's variables are ignored without --etcd-env`);
+    }
+    // The last mention of a flag wins. As in etcd, the file wins over the flags.
+    const items = [...(isAsked ? variables : []), ...itemsOf(command, words), ...ofFile];
+    const settings = items.filter((item) => typeof item !== 'string');
+    given = isOfEtcd(command, settings) ? valuesOf(settings) : undefined;
+    if (given === undefined) return parseOptions(items.map(wordOf));
+    setEtcdDefaults(command, given.get('name') || 'default');
+    const last = [...new Map(settings.map((each) => [each.name, each])).values()];
+    const others = items.filter((item) => typeof item === 'string');
+    return parseOptions([...translate(command, last), ...others]);
   };
   command.hook('preAction', () => {
     refuseEtcdData(command);
-    if (given.size > 0) setOrigin(command, given.get('initial-cluster-state') === 'existing');
+    if (given !== undefined) setOrigin(command, given.get('initial-cluster-state') === 'existing');
   });
 }
 
-function valuesOf(items: readonly Item[]): ReadonlyMap<string, string> {
-  return new Map(
-    items.flatMap((item) => (typeof item === 'string' ? [] : [[item.name, item.value]])),
-  );
+function valuesOf(settings: readonly EtcdSetting[]): ReadonlyMap<string, string> {
+  return new Map(settings.map(({ name, value }) => [name, value]));
+}
+
+function wordOf(item: Item): string {
+  return typeof item === 'string' ? item : `--${item.name}=${item.value}`;
 }
 
 function ownOption(command: Command, name: string): Option | undefined {
   return command.options.find(({ long }) => long === `--${name}`);
 }
 
-/** The variables come first, so that a flag wins. */
+function isOfEtcd(command: Command, settings: readonly EtcdSetting[]): boolean {
+  const isPlacedBy = (flag: string): boolean => {
+    const option = ownOption(command, flag);
+    return (
+      settings.some(({ name }) => name === flag) ||
+      command.getOptionValue(option?.attributeName() ?? '') !== undefined ||
+      process.env[option?.envVar ?? ''] !== undefined
+    );
+  };
+  return (
+    settings.some(({ name, source }) => !ownOption(command, name) || /^-\w/.test(source)) ||
+    !placingFlags.some(isPlacedBy)
+  );
+}
+
+/** Go reads one dash like two. */
 function itemsOf(command: Command, words: readonly string[]): readonly Item[] {
   const rest = [...words];
   const items: Item[] = [];
   for (let word = rest.shift(); word !== undefined; word = rest.shift()) {
-    const [, source = '', inline] = /^(--[^=]+)(?:=(.*))?$/s.exec(word) ?? [];
-    const name = source.replace(/^--(experimental-)?/, '');
-    const own = ownOption(command, name);
-    if (own !== undefined) {
-      const value = own.required && inline === undefined ? rest.splice(0, 1) : [];
-      items.push(word.replace(source, `--${name}`), ...value);
-    } else if (ruleFor(name) === undefined) items.push(word);
-    else {
-      const value = inline ?? (isEtcdSwitch(name) ? 'true' : rest.shift());
-      if (value === undefined) command.error(`error: etcd's ${source}: its value is missing`);
-      items.push({ name, source, value });
+    const [, source = '', inline] = /^(--?[^=]+)(?:=(.*))?$/s.exec(word) ?? [];
+    const name = source.replace(/^--?(experimental-)?/, '');
+    // The file of --config was looked for before, and only with two dashes.
+    const own = source === '-config' ? undefined : ownOption(command, name);
+    if (own === undefined && ruleFor(name) === undefined) {
+      items.push(word === '-help' ? '--help' : word);
+      continue;
     }
+    const isSwitch = own === undefined ? isEtcdSwitch(name) : !own.required;
+    const value = inline ?? (isSwitch ? 'true' : rest.shift());
+    if (value !== undefined) items.push({ name, source, value });
+    else if (own !== undefined) items.push(`--${name}`);
+    else command.error(`error: etcd's ${source}: its value is missing`);
   }
-  const typed = valuesOf(items);
-  const variables = variableItems(command, readsVariables(command, words));
-  return [
-    ...variables.filter((item) => typeof item === 'string' || !typed.has(item.name)),
-    ...items,
-  ];
+  return items;
+}
+
+function fileIn(command: Command, words: readonly string[]): string | undefined {
+  const variables = readsVariables(command, words) ? variablesOf(command) : [];
+  const items = [...variables, ...itemsOf(command, words)];
+  return valuesOf(items.filter((item) => typeof item !== 'string')).get('config-file');
 }
 
 function readsVariables(command: Command, words: readonly string[]): boolean {
-  const typed = words.findLast((word) => /^--etcd-env(=|$)/.test(word));
+  const typed = words.findLast((word) => /^--?etcd-env(=|$)/.test(word));
   const text =
     typed === undefined ? process.env['KEYCHAINDB_ETCD_ENV'] : (typed.split('=')[1] ?? 'true');
   return switchIn(text ?? '') ?? command.getOptionValue('etcdEnv') === true;
 }
 
 /** Other variables with the same prefix, such as those of a Kubernetes Service named etcd, are not settings. */
-function variableItems(command: Command, isAsked: boolean): readonly Item[] {
-  const settings = Object.entries(process.env).flatMap(([source, value]): EtcdSetting[] => {
+function variablesOf(command: Command): readonly EtcdSetting[] {
+  return Object.entries(process.env).flatMap(([source, value]): EtcdSetting[] => {
     const name = /^ETCD_(?:EXPERIMENTAL_)?(.+)/
       .exec(source)?.[1]
       ?.toLowerCase()
@@ -87,29 +135,27 @@ function variableItems(command: Command, isAsked: boolean): readonly Item[] {
       ? [{ name, source, value }]
       : [];
   });
-  if (isAsked)
-    return settings.map((each) =>
-      ownOption(command, each.name) ? `--${each.name}=${each.value}` : each,
-    );
-  const names = settings.map(({ source }) => source).sort();
-  if (names.length > 0)
-    warn(command, `${names.join(', ')}: etcd's variables are ignored without --etcd-env`);
-  return [];
 }
 
 /** Names all refused flags in one error. */
-function translate(command: Command, items: readonly Item[]): string[] {
-  const all = valuesOf(items);
+function translate(command: Command, settings: readonly EtcdSetting[]): string[] {
+  // Templates leave empty values behind, which etcd reads as unset.
+  const set = settings.filter(({ value }) => value !== '');
+  const all = valuesOf(set);
+  const verdictOn = ({ name, value }: EtcdSetting): Verdict => {
+    if (ownOption(command, name)) return verdictOnShared(name, value);
+    return ruleFor(name)?.(value, all) ?? { ignored: 'KeychainDB knows no such setting' };
+  };
   const refusals: string[] = [];
-  const words = items.flatMap((item) => {
-    if (typeof item === 'string') return item;
-    const verdict = ruleFor(item.name)?.(item.value, all) ?? [];
-    if ('refused' in verdict) {
-      // Templates leave empty values behind, which etcd reads as unset.
-      if (item.value !== '') refusals.push(`error: etcd's ${item.source}: ${verdict.refused}`);
-    } else if ('ignored' in verdict)
-      warn(command, `etcd's ${item.source} is ignored: ${verdict.ignored}`);
-    else return verdict;
+  const words = set.flatMap((setting) => {
+    const verdict = verdictOn(setting);
+    if ('refused' in verdict) refusals.push(`error: etcd's ${setting.source}: ${verdict.refused}`);
+    else if ('ignored' in verdict)
+      warn(command, `etcd's ${setting.source} is ignored: ${verdict.ignored}`);
+    else if ('changed' in verdict) {
+      warn(command, `etcd's ${setting.source} is read as ${verdict.changed}: ${verdict.because}`);
+      return verdict.changed;
+    } else return verdict;
     return [];
   });
   if (refusals.length > 0) command.error(refusals.join('\n'));
@@ -120,7 +166,7 @@ function warn(command: Command, text: string): void {
   command.configureOutput().writeErr?.(`warning: ${text}\n`);
 }
 
-function setEtcdDefaults(command: Command, id = 'default'): void {
+function setEtcdDefaults(command: Command, id: string): void {
   const defaults = {
     id,
     dataDir: `${id}.etcd`,
@@ -136,9 +182,16 @@ function setEtcdDefaults(command: Command, id = 'default'): void {
 /** By default etcd founds a cluster alone. With the state `existing` it joins the servers of its list, and never founds. */
 function setOrigin(command: Command, isExisting: boolean): void {
   const flags = command.opts<ServerFlags>();
-  const { id, advertise, peerListen } = flags;
+  const { id, peerListen } = flags;
   if ((flags.cluster ?? flags.join) !== undefined) return;
-  const { initialCluster = new Map([[id, advertise ?? peerListen]]) } = flags;
+  let { advertise, initialCluster = new Map([[id, advertise ?? peerListen]]) } = flags;
+  const own = advertise ?? initialCluster.get(id) ?? peerListen;
+  if (initialCluster.size === 1 && initialCluster.has(id) && isWildcard(own)) {
+    // Nobody else dials a lone server.
+    advertise = `localhost:${addressOf(own).port}`;
+    initialCluster = new Map([[id, advertise]]);
+    command.setOptionValue('advertise', advertise);
+  }
   command.setOptionValue('initialCluster', isExisting ? undefined : initialCluster);
   if (!isExisting) return;
   command.setOptionValue('join', [...initialCluster.values()]);

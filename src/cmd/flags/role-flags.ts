@@ -131,6 +131,10 @@ export const compactionFlags = {
     help: 'Compact revisions older than this, such as 1h. By default they stay until the log is full.',
     parse: durationTo(365 * 86_400_000, '365d', 1_000),
   },
+  '--history-revisions <count>': {
+    help: 'Compact all but this many revisions every five minutes, and sooner if space is short.',
+    parse: wholeNumber(1),
+  },
   '--compaction-share <part>': {
     help: 'Spend this fraction of the time on checkpoints, freeing space and members that catch up.',
     parse: part(0.01, 1),

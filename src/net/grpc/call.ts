@@ -34,6 +34,8 @@ export class GrpcCall extends Call {
   /** Milliseconds since 1970. */
   readonly #deadline: number | undefined;
   readonly #timer: NodeJS.Timeout | undefined;
+  /** As `StreamMethod.errorOf`. */
+  errorOf: ((thrown: unknown) => StatusError) | undefined;
   #headers: Header[] | undefined;
   #hasBegun = false;
   #isOver = false;
@@ -145,7 +147,8 @@ export class GrpcCall extends Call {
   /** Takes anything that was thrown. */
   refuse(thrown: unknown): void {
     const cause = thrown instanceof KeychainError ? thrown.cause : thrown;
-    if (cause instanceof StatusError) this.break(cause.code, cause.message);
+    const plain = cause instanceof StatusError ? cause : this.errorOf?.(thrown);
+    if (plain !== undefined) this.break(plain.code, plain.message);
     else this.#fail(Object.entries(errorHeaders(KeychainError.from(thrown))));
   }
 

@@ -82,6 +82,7 @@ class Requests implements Arrival, StreamOwner {
     this.#method = method;
     this.#call = call;
     this.#bytesMax = (method.kind === 'unary' && method.limit?.bytesMax) || messageBytesMax;
+    if (method.kind === 'stream') call.errorOf = method.errorOf;
     if (method.kind === 'stream' && method.definition.requestStream) {
       this.#channel = openChannel(guard, method, call);
     } else guard.options.memory.requests.begin(this);

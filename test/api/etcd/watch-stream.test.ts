@@ -195,16 +195,36 @@ t.test('compacted changes end a watch, and a server that stops ends the stream',
 });
 
 t.test('a watch that cannot begin now gets an error after which clients try again', async (t) => {
-  for (const reason of ['NOT_SERVING', 'NO_CHAIN', 'OVERLOADED', 'DEADLINE'] as const) {
+  for (const reason of [
+    'NOT_SERVING',
+    'NO_CHAIN',
+    'OVERLOADED',
+    'DEADLINE',
+    'CORRUPT',
+    'INTERNAL',
+  ] as const) {
     const stream = new Stream();
     const run = () => Promise.reject(new KeychainError(reason, 'not now'));
     stream.begin = () => ({ ...call, run }) as unknown as EtcdCall;
-    const ends: string[] = [];
-    stream.channel.close = (why) => ends.push(why);
+    const ends = endsOf(stream);
     await stream.watch(2);
-    t.same(ends, ['etcdserver: request timed out'], reason);
+    t.match(ends, [/^UNAVAILABLE etcdserver: (request timed out|not now)$/], reason);
   }
 });
+
+t.test('a watch whose token is revoked ends so that the client resumes it', async (t) => {
+  const stream = new Stream();
+  const ends = endsOf(stream);
+  await stream.watch(2);
+  stream.opened[0]?.reader.refuse(new KeychainError('TOKEN_REVOKED', 'a new password'));
+  t.same(ends, ['UNAVAILABLE etcdserver: invalid auth token']);
+});
+
+function endsOf({ channel }: Stream): readonly string[] {
+  const ends: string[] = [];
+  channel.close = (why: string, error?: KeychainError) => ends.push(`${error?.status} ${why}`);
+  return ends;
+}
 
 t.test('R30: progress waits for the events of a watch that began after the request', async (t) => {
   const stream = new Stream();

@@ -186,8 +186,8 @@ export const load: readonly Mutant[] = [
   one(
     'load: a watch ends with an error that jetcd takes as final',
     'R30',
-    'api/etcd/watch-stream.ts',
-    "? etcdError('timedOut')",
-    "? etcdError('noLeader')",
+    'api/etcd/errors.ts',
+    "return etcdError('timedOut');",
+    "return etcdError('noLeader');",
   ),
 ];
