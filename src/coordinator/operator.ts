@@ -5,6 +5,7 @@ import { isReason, KeychainError } from '../base/errors.js';
 import type { Timing } from '../base/timing.js';
 import {
   type AddMemberRequest,
+  type ChangeEtcdMemberRequest,
   type ChooseCopyRequest,
   type DrainMemberRequest,
   type RecoverChainRequest,
@@ -15,6 +16,7 @@ import {
   type SetChainLengthRequest,
   type SetMinCopiesRequest,
 } from '../gen/keychaindb/v1/coordinator.js';
+import { levelOfFollowers } from '../model/view.js';
 import type { ProposeOutcome, RaftMember } from '../raft/raft.js';
 import { factsOf } from './detector/detector.js';
 import { isTied, whyNotChosen } from './detector/evidence.js';
@@ -144,6 +146,23 @@ export class Operator {
     const command = { $case: 'setMinCopies', value: request } as const;
     this.#mustKeepCopies(command);
     await this.#command(command, timeoutMs);
+  }
+
+  async changeEtcdMember(request: ChangeEtcdMemberRequest, timeoutMs: number): Promise<void> {
+    const { id, node, change } = request;
+    if (!/^\d{1,20}$/.test(id))
+      throw new KeychainError('BAD_REQUEST', 'id: a number of 64 bits is wanted', { field: 'id' });
+    if (change?.$case === 'add') checkMember(id, change.value.address);
+    if (change?.$case === 'address') checkMember(id, change.value);
+    await this.#learns(0, timeoutMs);
+    const { view } = this.#options.registry.state;
+    checkNamed('node', [node], view);
+    if (view.records < levelOfFollowers) {
+      const message =
+        'members can be announced once every server runs 0.6.0 or later: upgrade the others first. A new server also joins without this call';
+      throw new KeychainError('VERSION_UNKNOWN', message);
+    }
+    await this.#command({ $case: 'changeEtcdMember', value: request }, timeoutMs);
   }
 
   /** The check depends on the nodes heard now, so the change applies only to this view: others may leave just now (R10). */

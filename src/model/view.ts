@@ -1,5 +1,10 @@
 import { equalBytes, noBytes } from '../base/bytes.js';
-import { type Member, MemberState, type View } from '../gen/keychaindb/v1/coordinator.js';
+import {
+  type EtcdMember,
+  type Member,
+  MemberState,
+  type View,
+} from '../gen/keychaindb/v1/coordinator.js';
 
 /*
  * The questions about a view, for all roles and the client. No other file compares a member's state with SERVING.
@@ -56,6 +61,18 @@ export function holdsPlace(member: Member): boolean {
 export function isReplica({ spare, drained, state }: Member): boolean {
   return spare && !drained && state === MemberState.WAITING;
 }
+
+/** The member serves, or is a replica. */
+export function answersClients(member: Member): boolean {
+  return isServing(member) || isReplica(member);
+}
+
+/** The members that etcd's API has announced. */
+export function etcdMembersOf(view: View | undefined): readonly EtcdMember[] {
+  return view?.etcdMembers?.members ?? noEtcdMembers;
+}
+
+const noEtcdMembers: readonly EtcdMember[] = [];
 
 /** The SERVING members, head to tail. */
 export function servingOf(view: Chain | undefined): readonly Member[] {

@@ -130,6 +130,7 @@ const rules: ReadonlyMap<string, Rule> = new Map([
   rule(CoordinatorService.chooseCopy, forOperators),
   rule(CoordinatorService.setChainLength, forOperators),
   rule(CoordinatorService.setMinCopies, forOperators),
+  rule(CoordinatorService.changeEtcdMember, forOperators),
   rule(CoordinatorService.joinCluster, forOperators),
   rule(CoordinatorService.removeFromCluster, forOperators),
   rule(CoordinatorService.transferLeadership, forOperators),
@@ -168,7 +169,8 @@ const rules: ReadonlyMap<string, Rule> = new Map([
 
 const ofEtcd: Rule = { callers: ['operator'], isForClients: true, answerers: ['proxy'] };
 const ofEtcdForOperators: Rule = { callers: ['operator'], answerers: ['proxy'] };
-const changesCluster = /^\/etcdserverpb\.(Maintenance\/MoveLeader|Cluster\/MemberRemove)$/;
+const changesCluster =
+  /^\/etcdserverpb\.(Maintenance\/MoveLeader|Cluster\/Member(Add|Promote|Update|Remove))$/;
 
 /** Health checks: the programs that make them seldom have a certificate. */
 export const forAnybody: Rule = { callers: [], isPublic: true, answerers: [] };

@@ -52,6 +52,8 @@ export interface Host {
   readonly telemetry: ProcessTelemetry;
   /** Clients connect with TLS. */
   readonly hasClientTls: boolean;
+  /** The other processes do. */
+  readonly hasPeerTls?: boolean;
   readonly clientAuth: ClientAuth;
   /** Rejects with ADDRESS_IN_USE. An endpoint with `operators` is one for clients. */
   listen(endpoint: Endpoint): Promise<Listener>;

@@ -46,7 +46,8 @@ export function describeChange(before: View | undefined, after: View): string {
   }
   if (changes.length === 0 && !isOrdered) return `order ${describeChain(after)}`;
   if (before?.minCopies !== after.minCopies) changes.push(`min-copies ${after.minCopies ?? 1}`);
-  return changes.join(', ') || 'nothing';
+  const isAnnounced = JSON.stringify(before?.etcdMembers) !== JSON.stringify(after.etcdMembers);
+  return changes.join(', ') || (isAnnounced ? "etcd's member list" : 'nothing');
 }
 
 /** E.g. `evicted (silent): silent for 712 ms`. */

@@ -299,6 +299,7 @@ function changesOf({ changes }: Backend) {
       changes.push(`choose ${id}${at(expectedEpoch)}`);
       return Promise.resolve();
     },
+    changeEtcdMember: () => Promise.resolve(),
     setMinCopies({ count, expectedEpoch }) {
       changes.push(`min-copies ${count}${at(expectedEpoch)}`);
       return Promise.resolve();

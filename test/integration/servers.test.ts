@@ -112,7 +112,7 @@ t.test('a server is removed for good, unless that costs the majority', async (t)
   };
   await t.rejects(remove('server'), /MEMBER_NOT_FOUND: server is not a server of this cluster/);
   t.match(await post('remove', 'server'), { message: 'etcdserver: member not found' });
-  t.match(await post('add', 'server'), { message: /keychaindb server --join/ });
+  t.match(await post('add', 'server'), { message: 'etcdserver: given member URLs are invalid' });
 
   await remove('server-6');
   await remove('server-2', lab.named('server-2').grpc);

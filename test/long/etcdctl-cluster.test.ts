@@ -72,7 +72,10 @@ async function operate(t: Test, lab: Lab) {
   await t.rejects(etcdctl(`member remove ${target}`, headUrl, 'app'), /keychaindb:\/\/operator/);
   await etcdctl(`move-leader ${target}`, headUrl);
   await until('the new leader', async () => `${(await leaders()).map(([, id]) => id)}` === target);
-  await t.rejects(etcdctl('member add s4 --peer-urls https://127.0.0.1:1'), /server --join/);
+  await t.rejects(
+    etcdctl('member add s4 --peer-urls https://127.0.0.1:1', headUrl, 'app'),
+    /keychaindb:\/\/operator/,
+  );
 
   const file = join(lab.dir, 'backup.db');
   await etcdctl(`snapshot save ${file}`);

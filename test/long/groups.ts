@@ -120,6 +120,7 @@ export const groups: Readonly<Record<string, Group>> = {
       'comparison',
       'etcdctl',
       'etcdctl-cluster',
+      'etcdctl-members',
       'flags-beside-etcd',
       'import',
       'patroni',

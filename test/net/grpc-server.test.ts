@@ -15,6 +15,7 @@ import {
   type ServiceError,
 } from '@grpc/grpc-js';
 import t from 'tap';
+import { endOfResumable } from '../../src/api/etcd/errors.js';
 import { systemClock } from '../../src/base/clock.js';
 import { KeychainError } from '../../src/base/errors.js';
 import {
@@ -307,6 +308,20 @@ t.test('bytes that are no message are refused as an invalid argument', async (t)
     body: [frame(Buffer.from([0x0a, 0x7f, 1]))],
   });
   t.match(told(answer), { code: /^3$/, message: /cannot be decoded/ });
+});
+
+t.test('a method chooses the status of a stream that the server cannot take', async (t) => {
+  const refusing = stream(KVService.session, () => {
+    throw new KeychainError('OVERLOADED', 'no memory for a stream');
+  });
+  const listener = await listenWith([{ ...refusing, errorOf: endOfResumable }]);
+  listener.serving(true);
+  t.teardown(() => listener.close());
+  const answer = await ask(dial(t, { listener }), { headers: { ':path': KVService.session.path } });
+  t.match(
+    { ...answer.headers, ...answer.trailers },
+    { 'grpc-status': /^14$/, 'grpc-message': /memory/ },
+  );
 });
 
 t.test('the deadline is what grpc-timeout leaves', async (t) => {

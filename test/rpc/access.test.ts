@@ -177,6 +177,7 @@ const callersOf: Readonly<Record<string, string>> = {
   'Coordinator/ChooseCopy': forOperators,
   'Coordinator/SetChainLength': forOperators,
   'Coordinator/SetMinCopies': forOperators,
+  'Coordinator/ChangeEtcdMember': forOperators,
   'Coordinator/JoinCluster': forOperators,
   'Coordinator/RemoveFromCluster': forOperators,
   'Coordinator/TransferLeadership': forOperators,
@@ -254,7 +255,7 @@ const named: ReadonlyMap<string, (id: string) => unknown> = new Map([
 
 t.test('the guard of an address for clients sees all that is left to it', async (t) => {
   const guarded = methods.filter(({ path }) => ruleFor(path)?.isForOperators === true);
-  t.equal(guarded.length, 17);
+  t.equal(guarded.length, 18);
   // The guard asks the chain only about unary calls.
   t.same(
     guarded.filter(({ requestStream, responseStream }) => requestStream || responseStream),

@@ -134,6 +134,15 @@ function coordinatorView(entry: Envelope): EntryView {
       const { count, expectedEpoch } = command.value;
       return plainView(entry, 'set-min-copies', { count, ...epochOf(expectedEpoch) });
     }
+    case 'changeEtcdMember': {
+      const { id, change } = command.value;
+      const fields = change?.$case === 'address' ? { address: change.value } : change?.value;
+      return plainView(entry, 'change-etcd-member', {
+        number: id,
+        change: change?.$case ?? '',
+        ...fields,
+      });
+    }
     case 'noteServers':
       return plainView(entry, 'note-servers', {});
     case 'recoverChain': {

@@ -7,6 +7,7 @@ import type { OperationResult } from '../../gen/keychaindb/v1/kv.js';
 import type { OperationLimits } from '../../model/operations/limits.js';
 import { askedOf, isRead, responseTo } from '../../model/operations/lookup.js';
 import type { RequestOf, ResponseOf, Verb } from '../../model/operations/operation.js';
+import { etcdMembersOf } from '../../model/view.js';
 import { type Call, timeoutOf } from '../../rpc/call.js';
 import type { Definition } from '../../rpc/method.js';
 import { type Executor, failureOf } from '../../rpc/operations.js';
@@ -172,7 +173,8 @@ export class EtcdCall {
       clusterId = numberOf(bytes);
       clusterNumbers.set(bytes, clusterId);
     }
-    return { clusterId, memberId: this.#context.memberId, revision, raftTerm: view?.epoch ?? 0 };
+    const memberId = announcedIdIn(view, this.#context.name) ?? this.#context.memberId;
+    return { clusterId, memberId, revision, raftTerm: view?.epoch ?? 0 };
   }
 
   /** Another call of the same client, which may outlast this one. */
@@ -208,7 +210,17 @@ function numberOf(bytes: Uint8Array): string {
   return String(BigInt.asUintN(63, first.readBigUInt64BE()) || 1n);
 }
 
-/** The number of the member with this name. */
+function announcedIdIn(view: View | undefined, name: string): string | undefined {
+  for (const { id, node } of etcdMembersOf(view)) if (node === name) return id;
+  return undefined;
+}
+
+/** A server keeps the number that `MemberAdd` gave it before it had a name. */
+export function memberIdIn(view: View | undefined, name: string): string {
+  return announcedIdIn(view, name) ?? memberIdOf(name);
+}
+
+/** The number of a member with this name that was never announced. */
 export function memberIdOf(name: string): string {
   return numberOf(createHash('sha256').update(name).digest());
 }

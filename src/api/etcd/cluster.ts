@@ -1,11 +1,4 @@
 import { status as grpcStatus } from '@grpc/grpc-js';
-import { type Clock, waitAtMost } from '../../base/clock.js';
-import {
-  ClusterService,
-  type Member,
-  type MemberListResponse,
-  type MemberRemoveResponse,
-} from '../../gen/etcdserverpb/cluster.js';
 import {
   type DefragmentResponse,
   type HashKVResponse,
@@ -14,53 +7,34 @@ import {
   type StatusResponse,
 } from '../../gen/etcdserverpb/maintenance.js';
 import type { DescribeResponse } from '../../gen/keychaindb/v1/server.js';
-import { headOf, nodesOf, servingOf } from '../../model/view.js';
+import { etcdMembersOf, headOf, servingOf } from '../../model/view.js';
 import type { Definition } from '../../rpc/method.js';
-import type { ClusterVerbs } from '../../rpc/retry/cluster-verbs.js';
-import { removeServer } from '../../rpc/retry/remove-server.js';
 import { needConfirmedRoot, needRoot, needUser } from './auth.js';
 import {
   type EtcdCall,
   etcdVersion,
-  memberIdOf,
+  memberIdIn,
   storageVersion,
   type Translation,
   translation,
 } from './call.js';
 import { EtcdError, etcdError } from './errors.js';
 import { alarm, hashKeys, spaceOfHead } from './maintenance.js';
-import {
-  chainAnswers,
-  newestRevision,
-  newestState,
-  serializable,
-  stalledWaitMs,
-} from './revision.js';
-import { type Describe, readingSpares, type ServerDirectory } from './servers.js';
+import { changeMs, type MemberOptions, memberTranslations, waitMs } from './members.js';
+import { chainAnswers, newestRevision, newestState, serializable } from './revision.js';
+import { type Describe, readingSpares } from './servers.js';
 
-/* The calls that describe the cluster and the asked server. Only MoveLeader and MemberRemove need the chain or a coordinator. */
+/* The calls that describe the cluster and the asked server. Only MoveLeader and the changes of members need the chain or a coordinator. */
 
-export interface ClusterOptions {
-  readonly clock: Clock;
-  /** The node of the asked server; undefined at a separate proxy. */
-  readonly node: { readonly id: string; readonly address: string } | undefined;
-  /** The operator has named the URLs of this server, so the address that a client has used is not listed. */
-  readonly isAdvertised?: boolean;
+export interface ClusterOptions extends MemberOptions {
   readonly describe: Describe;
-  readonly directory: ServerDirectory;
   /** Resolves when the node at this address has freed the disk space that its history does not need. */
   reclaim(address: string): Promise<unknown>;
-  readonly coordinators: ClusterVerbs;
 }
-
-/** Milliseconds that these calls wait for another server before they answer without it. */
-const waitMs = 500;
-/** Milliseconds that the coordinators may take for a change. */
-const changeMs = 5_000;
 
 export function clusterTranslations(options: ClusterOptions): readonly Translation[] {
   return [
-    translation(ClusterService.memberList, (call) => listMembers(call, options)),
+    ...memberTranslations(options),
     translation(MaintenanceService.status, (call) => status(call, options)),
     translation(MaintenanceService.alarm, (call, request) => alarm(call, request, options)),
     translation(MaintenanceService.hashKv, (call, { revision }) =>
@@ -73,19 +47,6 @@ export function clusterTranslations(options: ClusterOptions): readonly Translati
     translation(MaintenanceService.defragment, (call) => defragment(call, options)),
     translation(MaintenanceService.moveLeader, (call, { targetID }) =>
       moveLeader(call, targetID, options),
-    ),
-    translation(ClusterService.memberRemove, (call, { ID }) => removeMember(call, ID, options)),
-    refused(
-      ClusterService.memberAdd,
-      'a server adds itself: start it with `keychaindb server --join PEER_ADDRESS`',
-    ),
-    refused(
-      ClusterService.memberUpdate,
-      'a server reports its own address: restart it with `keychaindb server --advertise HOST:PORT`',
-    ),
-    refused(
-      ClusterService.memberPromote,
-      'a new server gets its vote when it has caught up: `keychaindb wait --for healthy` waits for that',
     ),
     refused(
       MaintenanceService.downgrade,
@@ -103,43 +64,6 @@ function refused<Request, Response extends object>(
     const name = method.path.slice(method.path.lastIndexOf('/') + 1);
     throw new EtcdError(grpcStatus.UNIMPLEMENTED, `etcdserver: ${name} is not served; ${advice}`);
   });
-}
-
-/**
- * Clients replace their endpoints by the URLs in this list. A client that came through a load balancer or a forwarded port may reach
- * none of the servers' URLs, so the asked server also lists the address that the client has used.
- */
-async function listMembers(call: EtcdCall, options: ClusterOptions): Promise<MemberListResponse> {
-  await needUser(call);
-  const { node, directory, clock } = options;
-  const { name, address, hasTls, view } = call.server;
-  // A server that has just started knows no other one yet. With a list of itself alone, clients would forget the others.
-  if (node !== undefined && view === undefined) throw etcdError('noLeader');
-  const scheme = hasTls ? 'https' : 'http';
-  const used = `${scheme}://${address}`;
-  const member = (id: string, peer: string, urls: readonly string[]): Member => ({
-    ID: memberIdOf(id),
-    name: id,
-    peerURLs: [`${scheme}://${peer}`],
-    clientURLs: [...urls],
-    // A replica serves all calls, and etcd's clients would skip a learner when they sync their endpoints.
-    isLearner: false,
-  });
-  const servers = nodesOf(view).toSorted((a, b) => (a.id < b.id ? -1 : 1));
-  if (node === undefined || !servers.some(({ id }) => id === node.id)) {
-    const alone = member(name, node?.address ?? address, [used]);
-    return { header: call.header(0), members: [alone] };
-  }
-  await waitAtMost(clock, call.isStalled ? stalledWaitMs : waitMs, directory.refresh(view));
-  const listed = servers.flatMap(({ id }) => directory.urlsOf(id));
-  const isListed = listed.includes(used) || listed.includes(used.replace('localhost', '127.0.0.1'));
-  const extra = isListed || options.isAdvertised ? [] : [used];
-  const members = servers.map(({ id, address: peer }) =>
-    id === node.id
-      ? member(name, peer, [...extra, ...directory.urlsOf(id)])
-      : member(id, peer, directory.urlsOf(id)),
-  );
-  return { header: call.header(0), members };
 }
 
 type OwnState = Omit<DescribeResponse, 'clientUrls'>;
@@ -182,7 +106,7 @@ async function status(call: EtcdCall, options: ClusterOptions): Promise<StatusRe
     header,
     version: etcdVersion,
     storageVersion,
-    leader: head === undefined ? '0' : memberIdOf(head.id),
+    leader: head === undefined ? '0' : memberIdIn(call.server.view, head.id),
     errors: [
       ...(head === undefined ? [etcdError('noLeader').message] : []),
       ...space.alarms.map(({ memberID }) => `memberID:${memberID} alarm:NOSPACE `),
@@ -194,7 +118,9 @@ async function status(call: EtcdCall, options: ClusterOptions): Promise<StatusRe
     dbSize: Math.max(1, own.storeBytes),
     dbSizeInUse: Math.max(1, own.liveBytes),
     dbSizeQuota: space.quotaBytes,
-    isLearner: false,
+    isLearner: etcdMembersOf(call.server.view).some(
+      ({ id, learner }) => learner && id === header.memberId,
+    ),
     downgradeInfo: { enabled: false, targetVersion: '' },
   };
 }
@@ -227,26 +153,9 @@ async function moveLeader(
 ): Promise<MoveLeaderResponse> {
   await needConfirmedRoot(call);
   const serving = servingOf(call.server.view).map(({ id }) => id);
-  const head = serving.find((id) => memberIdOf(id) === target);
+  const head = serving.find((id) => memberIdIn(call.server.view, id) === target);
   if (head === undefined) throw etcdError('badTransferee');
   const ids = [head, ...serving.filter((id) => id !== head)];
   await coordinators.reorderChain({ ids, expectedEpoch: 0 }, changeMs);
   return { header: call.header(await newestRevision(call)) };
-}
-
-async function removeMember(
-  call: EtcdCall,
-  target: string,
-  options: ClusterOptions,
-): Promise<MemberRemoveResponse> {
-  await needConfirmedRoot(call);
-  const { members } = await listMembers(call, options);
-  const { coordinators } = options;
-  // A removal that was interrupted has left the coordinator.
-  const voters = Object.keys((await coordinators.status(changeMs)).members);
-  const ids = [...nodesOf(call.server.view).map(({ id }) => id), ...voters];
-  const id = ids.find((each) => memberIdOf(each) === target);
-  if (id === undefined) throw etcdError('memberNotFound');
-  await removeServer(coordinators, id, changeMs);
-  return { header: call.header(0), members: members.filter(({ ID }) => ID !== target) };
 }

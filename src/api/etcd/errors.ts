@@ -19,6 +19,13 @@ const errors = {
   leaseNotFound: [status.NOT_FOUND, 'requested lease not found'],
   memberNotFound: [status.NOT_FOUND, 'member not found'],
   leaseExists: [status.FAILED_PRECONDITION, 'lease already exists'],
+  badMemberUrls: [status.INVALID_ARGUMENT, 'given member URLs are invalid'],
+  peerUrlExists: [status.FAILED_PRECONDITION, 'Peer URLs already exists'],
+  notLearner: [status.FAILED_PRECONDITION, 'can only promote a learner member'],
+  learnerBehind: [
+    status.FAILED_PRECONDITION,
+    'can only promote a learner member which is in sync with leader',
+  ],
   badTransferee: [status.FAILED_PRECONDITION, 'bad leader transferee'],
   noRootUser: [status.FAILED_PRECONDITION, 'root user does not exist'],
   authOff: [status.FAILED_PRECONDITION, 'authentication is not enabled'],

@@ -15,7 +15,7 @@ import {
 import type { ClusterVerbs } from '../../rpc/retry/cluster-verbs.js';
 import type { Acceptor, Channel } from '../../rpc/streams/channel.js';
 import { needRoot, needUser } from './auth.js';
-import { type EtcdCall, memberIdOf, storageVersion } from './call.js';
+import { type EtcdCall, memberIdIn, storageVersion } from './call.js';
 import { EtcdError, etcdError, failStream } from './errors.js';
 import { plainPage } from './keys.js';
 import { newestRevision } from './revision.js';
@@ -41,7 +41,10 @@ export async function spaceOfHead({ coordinators }: AlarmOptions): Promise<{
   const node = status?.nodes.find((n) => n.id === head?.id && n.incarnation === head.incarnation);
   const quotaBytes = node?.vitals?.quotaBytes ?? 0;
   if (!node?.vitals?.noSpace) return { alarms: [], quotaBytes };
-  return { alarms: [{ memberID: memberIdOf(node.id), alarm: AlarmType.NOSPACE }], quotaBytes };
+  return {
+    alarms: [{ memberID: memberIdIn(status?.view, node.id), alarm: AlarmType.NOSPACE }],
+    quotaBytes,
+  };
 }
 
 /**

@@ -115,6 +115,7 @@ export function realHost(options: HostOptions): ProcessHost & { readonly network
     directories,
     life$: meteredLife(metrics),
     telemetry,
+    hasPeerTls: tls.processes !== undefined,
     hasClientTls: tls.clients !== undefined,
     clientAuth: clientAuthOf(flags),
     listen: (endpoint) =>

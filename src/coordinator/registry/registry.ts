@@ -3,6 +3,7 @@ import type { Reason } from '../../base/errors.js';
 import { commandLine, option } from '../../base/shell-command.js';
 import {
   type AddMemberRequest,
+  type ChangeEtcdMemberRequest,
   type ChangeView,
   type CreateCluster,
   type DrainMemberRequest,
@@ -21,6 +22,7 @@ import {
   type View,
 } from '../../gen/keychaindb/v1/coordinator.js';
 import {
+  etcdMembersOf,
   isFed,
   isServing,
   isShort,
@@ -28,6 +30,7 @@ import {
   mayReinstate,
   servingOf,
 } from '../../model/view.js';
+import { changedEtcdMembers, withEtcdMembers } from './etcd-members.js';
 import { mayShareAddress } from './member-name.js';
 import { intendedMembers, withMinCopies } from './min-copies.js';
 import {
@@ -65,6 +68,8 @@ export function decide(state: RegistryState, { command }: RegistryCommand): Regi
       return setChainLength(state, command.value);
     case 'setMinCopies':
       return setMinCopies(state, command.value);
+    case 'changeEtcdMember':
+      return changeEtcdMember(state, command.value);
     case 'noteServers':
       return state.view.ofServers === true ? isSo : changed(state, { ofServers: true });
     case 'register':
@@ -121,7 +126,10 @@ function changed(
   change: Partial<View>,
   registered?: MemberName,
 ): RegistryDecision {
-  const next = withMinCopies(view, { ...view, ...change, epoch: view.epoch + 1 });
+  const next = withEtcdMembers(
+    view,
+    withMinCopies(view, { ...view, ...change, epoch: view.epoch + 1 }),
+  );
   return accepted({ type: 'ViewChanged', view: next, ...(registered && { registered }) });
 }
 
@@ -343,6 +351,17 @@ function setMinCopies(state: RegistryState, command: SetMinCopiesRequest): Regis
     return refused('BAD_REQUEST', message);
   }
   return changed(state, { minCopiesOverride: count === 0 ? undefined : count });
+}
+
+function changeEtcdMember(
+  state: RegistryState,
+  command: ChangeEtcdMemberRequest,
+): RegistryDecision {
+  const members = changedEtcdMembers(state.view, command);
+  if ('reason' in members) return refused(members.reason, members.message);
+  return members === etcdMembersOf(state.view)
+    ? isSo
+    : changed(state, { etcdMembers: { members } });
 }
 
 /**

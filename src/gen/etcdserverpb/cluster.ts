@@ -46,21 +46,33 @@ export interface MemberRemoveResponse {
 }
 
 export interface MemberAddRequest {
+  readonly peerURLs: readonly string[];
+  readonly isLearner: boolean;
 }
 
 export interface MemberAddResponse {
+  readonly header: ResponseHeader | undefined;
+  readonly member: Member | undefined;
+  readonly members: readonly Member[];
 }
 
 export interface MemberUpdateRequest {
+  readonly ID: string;
+  readonly peerURLs: readonly string[];
 }
 
 export interface MemberUpdateResponse {
+  readonly header: ResponseHeader | undefined;
+  readonly members: readonly Member[];
 }
 
 export interface MemberPromoteRequest {
+  readonly ID: string;
 }
 
 export interface MemberPromoteResponse {
+  readonly header: ResponseHeader | undefined;
+  readonly members: readonly Member[];
 }
 
 function createBaseMember(): Member {
@@ -360,11 +372,17 @@ export const MemberRemoveResponse: MessageFns<MemberRemoveResponse> = {
 };
 
 function createBaseMemberAddRequest(): MemberAddRequest {
-  return {};
+  return { peerURLs: [], isLearner: false };
 }
 
 export const MemberAddRequest: MessageFns<MemberAddRequest> = {
-  encode(_: MemberAddRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+  encode(message: MemberAddRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.peerURLs) {
+      writer.string(10, v!);
+    }
+    if (message.isLearner !== false) {
+      writer.bool(16, message.isLearner);
+    }
     return writer;
   },
 
@@ -381,6 +399,22 @@ export const MemberAddRequest: MessageFns<MemberAddRequest> = {
       while (reader.pos < end) {
         const tag = reader.uint32();
         switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.peerURLs.push(reader.string());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.isLearner = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -395,11 +429,20 @@ export const MemberAddRequest: MessageFns<MemberAddRequest> = {
 };
 
 function createBaseMemberAddResponse(): MemberAddResponse {
-  return {};
+  return { header: undefined, member: undefined, members: [] };
 }
 
 export const MemberAddResponse: MessageFns<MemberAddResponse> = {
-  encode(_: MemberAddResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+  encode(message: MemberAddResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.header !== undefined) {
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
+    }
+    if (message.member !== undefined) {
+      Member.encode(message.member, writer.fork(18)).join();
+    }
+    for (const v of message.members) {
+      Member.encode(v!, writer.fork(26)).join();
+    }
     return writer;
   },
 
@@ -416,6 +459,30 @@ export const MemberAddResponse: MessageFns<MemberAddResponse> = {
       while (reader.pos < end) {
         const tag = reader.uint32();
         switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.header = ResponseHeader.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.member = Member.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.members.push(Member.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -430,11 +497,17 @@ export const MemberAddResponse: MessageFns<MemberAddResponse> = {
 };
 
 function createBaseMemberUpdateRequest(): MemberUpdateRequest {
-  return {};
+  return { ID: "0", peerURLs: [] };
 }
 
 export const MemberUpdateRequest: MessageFns<MemberUpdateRequest> = {
-  encode(_: MemberUpdateRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+  encode(message: MemberUpdateRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.ID !== "0") {
+      writer.uint64(8, message.ID);
+    }
+    for (const v of message.peerURLs) {
+      writer.string(18, v!);
+    }
     return writer;
   },
 
@@ -451,6 +524,22 @@ export const MemberUpdateRequest: MessageFns<MemberUpdateRequest> = {
       while (reader.pos < end) {
         const tag = reader.uint32();
         switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.ID = reader.uint64().toString();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.peerURLs.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -465,11 +554,17 @@ export const MemberUpdateRequest: MessageFns<MemberUpdateRequest> = {
 };
 
 function createBaseMemberUpdateResponse(): MemberUpdateResponse {
-  return {};
+  return { header: undefined, members: [] };
 }
 
 export const MemberUpdateResponse: MessageFns<MemberUpdateResponse> = {
-  encode(_: MemberUpdateResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+  encode(message: MemberUpdateResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.header !== undefined) {
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
+    }
+    for (const v of message.members) {
+      Member.encode(v!, writer.fork(18)).join();
+    }
     return writer;
   },
 
@@ -486,6 +581,22 @@ export const MemberUpdateResponse: MessageFns<MemberUpdateResponse> = {
       while (reader.pos < end) {
         const tag = reader.uint32();
         switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.header = ResponseHeader.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.members.push(Member.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -500,11 +611,14 @@ export const MemberUpdateResponse: MessageFns<MemberUpdateResponse> = {
 };
 
 function createBaseMemberPromoteRequest(): MemberPromoteRequest {
-  return {};
+  return { ID: "0" };
 }
 
 export const MemberPromoteRequest: MessageFns<MemberPromoteRequest> = {
-  encode(_: MemberPromoteRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+  encode(message: MemberPromoteRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.ID !== "0") {
+      writer.uint64(8, message.ID);
+    }
     return writer;
   },
 
@@ -521,6 +635,14 @@ export const MemberPromoteRequest: MessageFns<MemberPromoteRequest> = {
       while (reader.pos < end) {
         const tag = reader.uint32();
         switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.ID = reader.uint64().toString();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -535,11 +657,17 @@ export const MemberPromoteRequest: MessageFns<MemberPromoteRequest> = {
 };
 
 function createBaseMemberPromoteResponse(): MemberPromoteResponse {
-  return {};
+  return { header: undefined, members: [] };
 }
 
 export const MemberPromoteResponse: MessageFns<MemberPromoteResponse> = {
-  encode(_: MemberPromoteResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+  encode(message: MemberPromoteResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.header !== undefined) {
+      ResponseHeader.encode(message.header, writer.fork(10)).join();
+    }
+    for (const v of message.members) {
+      Member.encode(v!, writer.fork(18)).join();
+    }
     return writer;
   },
 
@@ -556,6 +684,22 @@ export const MemberPromoteResponse: MessageFns<MemberPromoteResponse> = {
       while (reader.pos < end) {
         const tag = reader.uint32();
         switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.header = ResponseHeader.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.members.push(Member.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -590,7 +734,6 @@ export const ClusterService = {
       encoded(MemberRemoveResponse, value),
     responseDeserialize: (value: Buffer): MemberRemoveResponse => MemberRemoveResponse.decode(value),
   },
-  /** These are refused, and the error says what to do. Their messages are never read. */
   memberAdd: {
     path: "/etcdserverpb.Cluster/MemberAdd" as const,
     requestStream: false as const,
@@ -625,7 +768,6 @@ export const ClusterService = {
 export interface ClusterServer extends UntypedServiceImplementation {
   memberList: handleUnaryCall<MemberListRequest, MemberListResponse>;
   memberRemove: handleUnaryCall<MemberRemoveRequest, MemberRemoveResponse>;
-  /** These are refused, and the error says what to do. Their messages are never read. */
   memberAdd: handleUnaryCall<MemberAddRequest, MemberAddResponse>;
   memberUpdate: handleUnaryCall<MemberUpdateRequest, MemberUpdateResponse>;
   memberPromote: handleUnaryCall<MemberPromoteRequest, MemberPromoteResponse>;
@@ -662,7 +804,6 @@ export interface ClusterClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: MemberRemoveResponse) => void,
   ): ClientUnaryCall;
-  /** These are refused, and the error says what to do. Their messages are never read. */
   memberAdd(
     request: MemberAddRequest,
     callback: (error: ServiceError | null, response: MemberAddResponse) => void,

@@ -289,6 +289,7 @@ export class ProxyRole {
       clock,
       node,
       isAdvertised,
+      hasPeerTls: this.#host.hasPeerTls,
       describe,
       directory,
       reclaim,

@@ -22,7 +22,7 @@ import {
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
 import { Standby } from "./auth.js";
-import { EntryId, RaftSnapshot } from "./log.js";
+import { EntryId, Nothing, RaftSnapshot } from "./log.js";
 
 /** Membership: views of the chain, the registry's commands and events, heartbeats. */
 
@@ -182,7 +182,27 @@ export interface View {
     | boolean
     | undefined;
   /** Absent unless the view is short. */
-  readonly eligible?: EligibleStores | undefined;
+  readonly eligible?:
+    | EligibleStores
+    | undefined;
+  /** Absent: etcd's API has announced no member. From record level 4 on. */
+  readonly etcdMembers?: EtcdMembers | undefined;
+}
+
+export interface EtcdMembers {
+  readonly members: readonly EtcdMember[];
+}
+
+/** What `MemberAdd` and `MemberUpdate` have said of a server. Only etcd's member list shows it. */
+export interface EtcdMember {
+  /** Its number in etcd's API, in decimal. */
+  readonly id: string;
+  /** The id of its node; empty: it has not started. */
+  readonly node: string;
+  /** host:port at which it will start next; empty: none is announced. */
+  readonly address: string;
+  /** It was added as a learner, and not promoted yet. */
+  readonly learner: boolean;
 }
 
 /** Stores that have every committed entry, although no SERVING member has them (C4). */
@@ -307,6 +327,30 @@ export interface SetMinCopiesRequest {
 }
 
 export interface SetMinCopiesResponse {
+}
+
+/** For etcd's API. A repeated request changes nothing. */
+export interface ChangeEtcdMemberRequest {
+  /** As EtcdMember's. */
+  readonly id: string;
+  /** With `address`: the node that has this number, if it was never announced. */
+  readonly node: string;
+  readonly change: { readonly $case: "add"; readonly value: AddEtcdMember } | {
+    readonly $case: "address";
+    readonly value: string;
+  } | //
+  /** Refused with MEMBER_BEHIND until its node serves. */
+  { readonly $case: "promote"; readonly value: Nothing } | //
+  /** Of a member that has not started. */
+  { readonly $case: "withdraw"; readonly value: Nothing } | undefined;
+}
+
+export interface AddEtcdMember {
+  readonly address: string;
+  readonly learner: boolean;
+}
+
+export interface ChangeEtcdMemberResponse {
 }
 
 export interface JoinClusterRequest {
@@ -865,6 +909,9 @@ export interface RegistryCommand {
     /** From here on, only in a log whose view has records >= 3. */
     { readonly $case: "noteServers"; readonly value: NoteServers }
     | { readonly $case: "setMinCopies"; readonly value: SetMinCopiesRequest }
+    | //
+    /** Only in a log whose view has records >= 4. */
+    { readonly $case: "changeEtcdMember"; readonly value: ChangeEtcdMemberRequest }
     | undefined;
 }
 
@@ -1195,6 +1242,7 @@ function createBaseView(): View {
     minCopiesOverride: undefined,
     ofServers: undefined,
     eligible: undefined,
+    etcdMembers: undefined,
   };
 }
 
@@ -1247,6 +1295,9 @@ export const View: MessageFns<View> = {
     }
     if (message.eligible !== undefined) {
       EligibleStores.encode(message.eligible, writer.fork(130)).join();
+    }
+    if (message.etcdMembers !== undefined) {
+      EtcdMembers.encode(message.etcdMembers, writer.fork(242)).join();
     }
     return writer;
   },
@@ -1390,6 +1441,139 @@ export const View: MessageFns<View> = {
             }
 
             message.eligible = EligibleStores.decode(reader, reader.uint32());
+            continue;
+          }
+          case 30: {
+            if (tag !== 242) {
+              break;
+            }
+
+            message.etcdMembers = EtcdMembers.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseEtcdMembers(): EtcdMembers {
+  return { members: [] };
+}
+
+export const EtcdMembers: MessageFns<EtcdMembers> = {
+  encode(message: EtcdMembers, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.members) {
+      EtcdMember.encode(v!, writer.fork(10)).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): EtcdMembers {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseEtcdMembers() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.members.push(EtcdMember.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseEtcdMember(): EtcdMember {
+  return { id: "", node: "", address: "", learner: false };
+}
+
+export const EtcdMember: MessageFns<EtcdMember> = {
+  encode(message: EtcdMember, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.string(10, message.id);
+    }
+    if (message.node !== "") {
+      writer.string(18, message.node);
+    }
+    if (message.address !== "") {
+      writer.string(26, message.address);
+    }
+    if (message.learner !== false) {
+      writer.bool(32, message.learner);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): EtcdMember {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseEtcdMember() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.node = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.learner = reader.bool();
             continue;
           }
         }
@@ -2511,6 +2695,201 @@ export const SetMinCopiesResponse: MessageFns<SetMinCopiesResponse> = {
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
       const message = createBaseSetMinCopiesResponse() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseChangeEtcdMemberRequest(): ChangeEtcdMemberRequest {
+  return { id: "", node: "", change: undefined };
+}
+
+export const ChangeEtcdMemberRequest: MessageFns<ChangeEtcdMemberRequest> = {
+  encode(message: ChangeEtcdMemberRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.string(10, message.id);
+    }
+    if (message.node !== "") {
+      writer.string(18, message.node);
+    }
+    switch (message.change?.$case) {
+      case "add":
+        AddEtcdMember.encode(message.change.value, writer.fork(26)).join();
+        break;
+      case "address":
+        writer.string(34, message.change.value);
+        break;
+      case "promote":
+        Nothing.encode(message.change.value, writer.fork(42)).join();
+        break;
+      case "withdraw":
+        Nothing.encode(message.change.value, writer.fork(50)).join();
+        break;
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ChangeEtcdMemberRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseChangeEtcdMemberRequest() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.node = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.change = { $case: "add", value: AddEtcdMember.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.change = { $case: "address", value: reader.string() };
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.change = { $case: "promote", value: Nothing.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.change = { $case: "withdraw", value: Nothing.decode(reader, reader.uint32()) };
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseAddEtcdMember(): AddEtcdMember {
+  return { address: "", learner: false };
+}
+
+export const AddEtcdMember: MessageFns<AddEtcdMember> = {
+  encode(message: AddEtcdMember, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.address !== "") {
+      writer.string(10, message.address);
+    }
+    if (message.learner !== false) {
+      writer.bool(16, message.learner);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AddEtcdMember {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAddEtcdMember() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.learner = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseChangeEtcdMemberResponse(): ChangeEtcdMemberResponse {
+  return {};
+}
+
+export const ChangeEtcdMemberResponse: MessageFns<ChangeEtcdMemberResponse> = {
+  encode(_: ChangeEtcdMemberResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ChangeEtcdMemberResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseChangeEtcdMemberResponse() as any;
       while (reader.pos < end) {
         const tag = reader.uint32();
         switch (tag >>> 3) {
@@ -6256,6 +6635,9 @@ export const RegistryCommand: MessageFns<RegistryCommand> = {
       case "setMinCopies":
         SetMinCopiesRequest.encode(message.command.value, writer.fork(106)).join();
         break;
+      case "changeEtcdMember":
+        ChangeEtcdMemberRequest.encode(message.command.value, writer.fork(114)).join();
+        break;
     }
     return writer;
   },
@@ -6375,6 +6757,17 @@ export const RegistryCommand: MessageFns<RegistryCommand> = {
             }
 
             message.command = { $case: "setMinCopies", value: SetMinCopiesRequest.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 14: {
+            if (tag !== 114) {
+              break;
+            }
+
+            message.command = {
+              $case: "changeEtcdMember",
+              value: ChangeEtcdMemberRequest.decode(reader, reader.uint32()),
+            };
             continue;
           }
         }
@@ -7506,6 +7899,17 @@ export const CoordinatorService = {
       encoded(SetMinCopiesResponse, value),
     responseDeserialize: (value: Buffer): SetMinCopiesResponse => SetMinCopiesResponse.decode(value),
   },
+  changeEtcdMember: {
+    path: "/keychaindb.v1.Coordinator/ChangeEtcdMember" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ChangeEtcdMemberRequest): Buffer =>
+      encoded(ChangeEtcdMemberRequest, value),
+    requestDeserialize: (value: Buffer): ChangeEtcdMemberRequest => ChangeEtcdMemberRequest.decode(value),
+    responseSerialize: (value: ChangeEtcdMemberResponse): Buffer =>
+      encoded(ChangeEtcdMemberResponse, value),
+    responseDeserialize: (value: Buffer): ChangeEtcdMemberResponse => ChangeEtcdMemberResponse.decode(value),
+  },
   joinCluster: {
     path: "/keychaindb.v1.Coordinator/JoinCluster" as const,
     requestStream: false as const,
@@ -7599,6 +8003,7 @@ export interface CoordinatorServer extends UntypedServiceImplementation {
   chooseCopy: handleUnaryCall<ChooseCopyRequest, ChooseCopyResponse>;
   setChainLength: handleUnaryCall<SetChainLengthRequest, SetChainLengthResponse>;
   setMinCopies: handleUnaryCall<SetMinCopiesRequest, SetMinCopiesResponse>;
+  changeEtcdMember: handleUnaryCall<ChangeEtcdMemberRequest, ChangeEtcdMemberResponse>;
   joinCluster: handleUnaryCall<JoinClusterRequest, JoinClusterResponse>;
   removeFromCluster: handleUnaryCall<RemoveFromClusterRequest, RemoveFromClusterResponse>;
   transferLeadership: handleUnaryCall<TransferLeadershipRequest, TransferLeadershipResponse>;
@@ -7746,6 +8151,21 @@ export interface CoordinatorClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: SetMinCopiesResponse) => void,
+  ): ClientUnaryCall;
+  changeEtcdMember(
+    request: ChangeEtcdMemberRequest,
+    callback: (error: ServiceError | null, response: ChangeEtcdMemberResponse) => void,
+  ): ClientUnaryCall;
+  changeEtcdMember(
+    request: ChangeEtcdMemberRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: ChangeEtcdMemberResponse) => void,
+  ): ClientUnaryCall;
+  changeEtcdMember(
+    request: ChangeEtcdMemberRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: ChangeEtcdMemberResponse) => void,
   ): ClientUnaryCall;
   joinCluster(
     request: JoinClusterRequest,

@@ -78,4 +78,18 @@ export const standby: readonly Mutant[] = [
     'for (const { key } of puts) written.add(toMapKey(key));',
     'written.add(toMapKey(witnessOf(replay)));',
   ),
+  one(
+    "members: etcd's learner is promoted before it serves",
+    'R9',
+    'coordinator/registry/etcd-members.ts',
+    'server !== undefined && answersClients(server)',
+    'server !== undefined && (answersClients(server) || known.learner)',
+  ),
+  one(
+    'history: it keeps a revision less than its number',
+    'R20',
+    'chain/protocol/history.ts',
+    'committedRevision - historyRevisions;',
+    'committedRevision - historyRevisions + 1;',
+  ),
 ];

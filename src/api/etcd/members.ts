@@ -1,0 +1,225 @@
+import { toHex } from '../../base/bytes.js';
+import { type Clock, waitAtMost } from '../../base/clock.js';
+import { KeychainError, type Reason } from '../../base/errors.js';
+import {
+  ClusterService,
+  type Member,
+  type MemberAddRequest,
+  type MemberAddResponse,
+  type MemberListResponse,
+  type MemberUpdateRequest,
+} from '../../gen/etcdserverpb/cluster.js';
+import type {
+  ChangeEtcdMemberRequest,
+  EtcdMember,
+  View,
+} from '../../gen/keychaindb/v1/coordinator.js';
+import { etcdMembersOf, nodesOf } from '../../model/view.js';
+import type { ClusterVerbs } from '../../rpc/retry/cluster-verbs.js';
+import { removeServer } from '../../rpc/retry/remove-server.js';
+import { needConfirmedRoot, needUser } from './auth.js';
+import { type EtcdCall, memberIdIn, memberIdOf, type Translation, translation } from './call.js';
+import { type EtcdErrorName, etcdError } from './errors.js';
+import { stalledWaitMs } from './revision.js';
+import type { ServerDirectory } from './servers.js';
+
+/* etcd's member list, and its changes. A server joins by itself, so `MemberAdd` and `MemberUpdate` only announce what it will do. */
+
+export interface MemberOptions {
+  readonly clock: Clock;
+  /** The node of the asked server; undefined at a separate proxy. */
+  readonly node: { readonly id: string; readonly address: string } | undefined;
+  /** The operator has named the URLs of this server, so the address that a client has used is not listed. */
+  readonly isAdvertised?: boolean;
+  readonly hasPeerTls?: boolean | undefined;
+  readonly directory: ServerDirectory;
+  readonly coordinators: ClusterVerbs;
+}
+
+/** Milliseconds that a call waits for another server before it answers without it. */
+export const waitMs = 500;
+/** Milliseconds that the coordinators may take for a change. */
+export const changeMs = 5_000;
+
+export function memberTranslations(options: MemberOptions): readonly Translation[] {
+  const { coordinators } = options;
+  /** Checks and answers with the coordinators' view: that of this server may lack the previous change. */
+  const changing =
+    <Request, More>(run: (view: View, request: Request) => Promise<More>) =>
+    async (call: EtcdCall, request: Request) => {
+      await needConfirmedRoot(call);
+      const before = await coordinators.members(changeMs);
+      const more = await run(before, request);
+      // The change is made. After the removal of the leader, clients must not wait for an election to hear that.
+      const after = await coordinators.members(waitMs).catch(() => call.server.view);
+      return { ...more, header: call.header(0), members: await membersIn(call, after, options) };
+    };
+  return [
+    translation(ClusterService.memberList, (call, { linearizable }) =>
+      listMembers(call, linearizable, options),
+    ),
+    translation(ClusterService.memberAdd, async (call, request) => {
+      const added = await changing((view) => add(view, request, options))(call, request);
+      const { header, members, member } = added;
+      // `etcdctl` builds the flags of the new server from the list.
+      const others = members.filter(({ ID }) => ID !== member.ID);
+      return { header, member, members: [...others, member] } satisfies MemberAddResponse;
+    }),
+    translation(
+      ClusterService.memberUpdate,
+      changing((view, request) => update(view, request, options)),
+    ),
+    translation(
+      ClusterService.memberPromote,
+      changing((view, { ID }) => promote(view, ID, options)),
+    ),
+    translation(ClusterService.memberRemove, async (call, { ID }) => {
+      const { header, members } = await changing((view) => remove(view, ID, options))(call, ID);
+      return { header, members: members.filter((member) => member.ID !== ID) };
+    }),
+  ];
+}
+
+/**
+ * Clients replace their endpoints by the URLs in this list. A client that came through a load balancer or a forwarded port may reach
+ * none of the servers' URLs, so the asked server also lists the address that the client has used.
+ * @param linearizable the list has every acknowledged change, unless the coordinators do not answer
+ */
+async function listMembers(
+  call: EtcdCall,
+  linearizable: boolean,
+  options: MemberOptions,
+): Promise<MemberListResponse> {
+  await needUser(call);
+  const { node, coordinators } = options;
+  const asks = linearizable && node !== undefined && !call.isStalled;
+  const newest = asks ? await coordinators.members(waitMs).catch(() => undefined) : undefined;
+  const { name, address, hasTls, view: own } = call.server;
+  const view = newest ?? own;
+  // A server that has just started knows no other one yet. With a list of itself alone, clients would forget the others.
+  if (node !== undefined && view === undefined) throw etcdError('noLeader');
+  if (nodesOf(view).some(({ id }) => id === node?.id))
+    return { header: call.header(0), members: await membersIn(call, view, options) };
+  const alone = {
+    ID: memberIdIn(view, name),
+    name,
+    peerURLs: [urlOf(node?.address ?? address, hasTls)],
+    clientURLs: [urlOf(address, hasTls)],
+    isLearner: false,
+  };
+  return { header: call.header(0), members: [alone] };
+}
+
+function urlOf(address: string, hasTls = false): string {
+  return `${hasTls ? 'https' : 'http'}://${address}`;
+}
+
+async function membersIn(
+  call: EtcdCall,
+  view: View | undefined,
+  options: MemberOptions,
+): Promise<Member[]> {
+  const { node, directory, clock, hasPeerTls } = options;
+  const used = urlOf(call.server.address, call.server.hasTls);
+  const servers = nodesOf(view).toSorted((a, b) => (a.id < b.id ? -1 : 1));
+  await waitAtMost(clock, call.isStalled ? stalledWaitMs : waitMs, directory.refresh(view));
+  const listed = servers.flatMap(({ id }) => directory.urlsOf(id));
+  const isListed = listed.includes(used) || listed.includes(used.replace('localhost', '127.0.0.1'));
+  const extra = isListed || options.isAdvertised ? [] : [used];
+  const announced = etcdMembersOf(view);
+  const started = servers.map(({ id, address }) => {
+    const known = announced.find((each) => each.node === id);
+    return {
+      ID: memberIdIn(view, id),
+      name: id,
+      peerURLs: [urlOf(known?.address || address, hasPeerTls)],
+      clientURLs: [...(id === node?.id ? extra : []), ...directory.urlsOf(id)],
+      // A replica is no learner: it serves all calls, and etcd's clients would skip it when they sync their endpoints.
+      isLearner: known?.learner === true,
+    };
+  });
+  const unstarted = announced.filter((each) => each.node === '');
+  return [...started, ...unstarted.map((each) => unstartedMember(each, options))];
+}
+
+function unstartedMember(
+  { id, address, learner }: Omit<EtcdMember, 'node'>,
+  { hasPeerTls }: MemberOptions,
+): Member {
+  const peerURLs = [urlOf(address, hasPeerTls)];
+  return { ID: id, name: '', peerURLs, clientURLs: [], isLearner: learner };
+}
+
+/** A server has one address for its peers, and all servers use TLS or none does. */
+function addressIn(urls: readonly string[], { hasPeerTls }: MemberOptions): string {
+  const [, scheme, address = ''] = /^(https?):\/\/([^\s/]+:\d+)$/.exec(urls[0] ?? '') ?? [];
+  if (scheme === undefined) throw etcdError('badMemberUrls');
+  if (urls.length === 1 && urls[0] === urlOf(address, hasPeerTls)) return address;
+  throw new KeychainError(
+    'BAD_REQUEST',
+    `a member has one peer URL, of the form ${urlOf('HOST:PORT', hasPeerTls)}`,
+  );
+}
+
+async function add(
+  view: View,
+  { peerURLs, isLearner: learner }: MemberAddRequest,
+  options: MemberOptions,
+): Promise<{ readonly member: Member }> {
+  const address = addressIn(peerURLs, options);
+  // No name has a space, and no epoch comes twice.
+  const id = memberIdOf(`${toHex(view.clusterId)} ${view.epoch} ${address}`);
+  await change({ id, node: '', change: { $case: 'add', value: { address, learner } } }, options);
+  return { member: unstartedMember({ id, address, learner }, options) };
+}
+
+function update(
+  view: View,
+  { ID, peerURLs }: MemberUpdateRequest,
+  options: MemberOptions,
+): Promise<object> {
+  const value = addressIn(peerURLs, options);
+  const node = nodesOf(view).find(({ id }) => memberIdIn(view, id) === ID)?.id ?? '';
+  return change({ id: ID, node, change: { $case: 'address', value } }, options);
+}
+
+/** Operators go on with the next server after a promotion, so the vote of this one must count by then. */
+async function promote(view: View, id: string, options: MemberOptions): Promise<object> {
+  const known = etcdMembersOf(view).find((each) => each.id === id);
+  const node = nodesOf(view).find((each) => memberIdIn(view, each.id) === id);
+  if (known?.learner !== true) throw etcdError(known || node ? 'notLearner' : 'memberNotFound');
+  const { coordinators } = await options.coordinators.status(changeMs);
+  if (coordinators.some(({ address, learner }) => learner && address === node?.address))
+    throw etcdError('learnerBehind');
+  return change({ id, node: '', change: { $case: 'promote', value: {} } }, options);
+}
+
+async function remove(view: View, target: string, options: MemberOptions): Promise<object> {
+  if (etcdMembersOf(view).some(({ id, node }) => id === target && node === ''))
+    return change({ id: target, node: '', change: { $case: 'withdraw', value: {} } }, options);
+  const { coordinators } = options;
+  // A removal that was interrupted has left the coordinator.
+  const voters = Object.keys((await coordinators.status(changeMs)).members);
+  const ids = [...nodesOf(view).map(({ id }) => id), ...voters];
+  const id = ids.find((each) => memberIdIn(view, each) === target);
+  if (id === undefined) throw etcdError('memberNotFound');
+  await removeServer(coordinators, id, changeMs);
+  return {};
+}
+
+/** kubeadm and other tools decide by these texts. */
+const refusals: Partial<Record<Reason, EtcdErrorName>> = {
+  ADDRESS_IN_USE: 'peerUrlExists',
+  MEMBER_BEHIND: 'learnerBehind',
+};
+
+async function change(
+  request: ChangeEtcdMemberRequest,
+  { coordinators }: MemberOptions,
+): Promise<object> {
+  await coordinators.changeEtcdMember(request, changeMs).catch((thrown: unknown) => {
+    const name = refusals[KeychainError.from(thrown).reason];
+    throw name === undefined ? thrown : etcdError(name);
+  });
+  return {};
+}
