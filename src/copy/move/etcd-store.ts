@@ -30,8 +30,8 @@ const lockLease = String(0x4b43_4442_4c4f_434bn);
 const lockSeconds = 5;
 /** etcd does not answer the keepalive of a lease that has run out behind a fence. */
 const keepAliveMs = 2_000;
-/** A member that takes longer for a write is left out of the proof of the fence. */
-const fenceProbeMs = 2_000;
+/** A member that takes longer for a write is left out of the proof of the fence: clients may be waiting for a switch. */
+const fenceProbeMs = 1_000;
 
 /** etcd's side of a move. */
 export class RemoteEtcd extends EtcdSource implements EtcdStore {

@@ -116,10 +116,10 @@ class Follower {
     const closedIn = this.#closedIn;
     const fences = closedIn === undefined ? [] : await this.#fences.terms();
     if (closedIn === undefined || fences.some((term) => term > closedIn)) {
+      await this.#guard.check(this.#state);
       this.#say(
         'KeychainDB takes the writes, and nothing is copied; the leases of etcd are kept alive. For a way back, close etcd to its clients, and start this command again with --etcd-is-closed',
       );
-      await this.#guard.check(this.#state);
       return false;
     }
     if (fences.length === 0) return true;

@@ -92,4 +92,18 @@ export const standby: readonly Mutant[] = [
     'committedRevision - historyRevisions;',
     'committedRevision - historyRevisions + 1;',
   ),
+  one(
+    'copy: a merge pairs a key with a later one',
+    'M3',
+    'base/sequences.ts',
+    'right: order >= 0 ? right.value : undefined,',
+    'right: right.value,',
+  ),
+  one(
+    'copy: a batch that is split loses a step',
+    'M3',
+    'copy/write-guarded.ts',
+    'batch.slice(half), transact',
+    'batch.slice(half + 1), transact',
+  ),
 ];
