@@ -23,7 +23,10 @@ import {
 } from '../../src/log/engine/keys.js';
 import { type LogBlock, origin } from '../../src/log/event-log.js';
 import { openLog } from '../../src/log/open-log.js';
-import type { LogRecord } from '../../src/model/operations/records.js';
+import { operationLimitsDefault } from '../../src/model/operations/limits.js';
+import { type LogRecord, writesOf } from '../../src/model/operations/records.js';
+import { type Transaction, txnRequestOf } from '../../src/model/operations/transaction.js';
+import { txn } from '../../src/model/operations/txn.js';
 import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
 import { SeededRandom } from '../../tools/lab/base/seeded-random.js';
 import { refusal } from '../support/refusal.js';
@@ -364,6 +367,40 @@ t.test('a start keeps a damaged version as one that can not be read', async (t) 
   t.match(await objectAt(state, 'b'), { modRevision: 3 });
 });
 
+t.test('only the last copy replaces a damaged version, and no decision reads one', async (t) => {
+  const { stage, commit, engine, versions } = await openStore(0);
+  for (const name of ['a', 'a']) stage(name, name);
+  await commit();
+  engine.flipByte(versionKey(2, Buffer.from('a'), false), 1);
+  await versions.open(2);
+  const decided = async (transaction: Transaction, isLastCopy = true) => {
+    const keys = new DecisionState(
+      versions,
+      () => 3,
+      () => isLastCopy,
+    );
+    const { record } = txn.decide(txnRequestOf(transaction), 4, { keys }, operationLimitsDefault);
+    if (keys.lacksValues) await keys.load();
+    return writesOf(record).map(({ createRevision, version }) => [createRevision, version]);
+  };
+  const put = { put: 'a', value: 'new' };
+  t.same(await decided({ success: [put] }), [[4, 1]], 'the key begins again');
+  for (const step of [{ delete: 'a' }, { deleteRange: { prefix: '' } }])
+    t.equal((await decided({ success: [step] })).length, 1);
+  const withRemedy = { reason: 'CORRUPT', message: /a\/2\/a.*overwrite or delete this key/ };
+  await t.rejects(decided({ success: [put] }, false), withRemedy);
+  for (const reading of [
+    { compare: [{ key: 'a', version: 0 }], success: [put] },
+    { compare: [{ keys: { prefix: '' }, version: 0 }], success: [put] },
+    { success: [{ ...put, keepLease: true }] },
+    { success: [{ get: 'a' }, put] },
+    { success: [{ range: { prefix: '', keysOnly: true } }, put] },
+  ])
+    await t.rejects(decided(reading), withRemedy, JSON.stringify(reading));
+  await t.rejects(objectAt(new StoredState(versions, 3), 'a'), withRemedy);
+  t.equal(versions.replacedObject('a', { revision: 2, index: 2 }), undefined, 'a watch goes on');
+});
+
 t.test('a start in the middle of a sweep brings no deleted key back', async (t) => {
   for (const isRange of [false, true]) {
     for (let batches = 1; batches < 6; batches += 1) {
@@ -423,10 +460,10 @@ t.test('R22: a decision does not use a loaded value that a commit has replaced',
   for (const text of ['old', 'new']) {
     store.stage('a', text);
     await store.commit();
-    keys.find('a', true);
+    keys.find('a', 'value');
     t.ok(keys.lacksValues, text);
     await keys.load();
-    t.equal(toMapKey(keys.find('a', true)?.value ?? noBytes), text);
+    t.equal(toMapKey(keys.find('a', 'value')?.value ?? noBytes), text);
   }
 });
 

@@ -259,6 +259,17 @@ t.test('a medium that does not give a record back is damage', async (t) => {
   t.equal(given.at(-1)?.type, 'DamageFound');
 });
 
+t.test('a write that meets damage is tried elsewhere, unless this is the last copy', async (t) => {
+  const answers: string[][] = [];
+  for (const members of ['b c', 'b']) {
+    const { state, ask } = await requestsOfB(async () => Buffer.from('no checksum'));
+    state.active = view(1, members);
+    answers.push(ask(increment('k')));
+    await settled();
+  }
+  t.same(answers, [['NOT_SERVING'], ['CORRUPT']]);
+});
+
 t.test('reads that wait for a hung disk are bounded, also past their deadlines', async (t) => {
   const { reads, writes, pending, ask } = await requestsOfB(() => new Promise(() => undefined));
   const answers = ask(...Array.from({ length: loadingReadsMax }, () => get));

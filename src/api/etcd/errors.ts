@@ -101,6 +101,10 @@ export function etcdError(name: EtcdErrorName): EtcdError {
 export function toEtcdError(thrown: unknown): EtcdError {
   if (thrown instanceof EtcdError) return thrown;
   const error = KeychainError.from(thrown);
+  if (error.reason === 'CORRUPT' && 'remedy' in error.metadata) {
+    const { code, message } = etcdError('corrupt');
+    return new EtcdError(code, `${message}: ${error.message}`);
+  }
   const name = namesByReason[error.reason] ?? nameOfMissing(error);
   if (name !== undefined) return etcdError(name);
   const kind = reasonStatus(error.reason);

@@ -111,6 +111,8 @@ export function damageProblem(
     ...(spare ? [step(`let ${spare.member.id}, which has a copy, step in`, longer)] : []),
     ...restarts,
   ];
-  const backup = step(`${copies.length > 0 ? 'if no other copy is left, ' : ''}restore a backup`);
+  const backup = step(
+    `${copies.length > 0 ? 'if no other copy is left, ' : ''}restore a backup, or overwrite or delete the damaged keys`,
+  );
   return persistent('store-damaged', id, message, [...copies, backup]);
 }

@@ -110,18 +110,18 @@ export function reportingKeys(
   isBlind = false,
 ): KeyState {
   return {
-    find: (name, withValue) => {
-      if (withValue === true || !isBlind) report(partOfKeys(rangeOfName(name)));
-      return keys.find(name, withValue);
+    find: (name, detail) => {
+      if (detail === 'value' || !isBlind) report(partOfKeys(rangeOfName(name)));
+      return keys.find(name, detail);
     },
     valueBytes: (name) => keys.valueBytes(name),
     count: (range) => {
       report(partOfKeys(range));
       return keys.count(range);
     },
-    entries: (range, limit, reverse) => {
+    entries: (range, limit, reverse, detail) => {
       report(partOfKeys(range));
-      return keys.entries(range, limit, reverse);
+      return keys.entries(range, limit, reverse, detail);
     },
   };
 }

@@ -7,7 +7,7 @@ import { contentsOf, isCostly, needsOf, operationOf } from '../../model/operatio
 import type { AskedWrite } from '../../model/operations/operation.js';
 import { resultOf } from '../../model/operations/records.js';
 import type { Results } from '../../model/operations/results.js';
-import { isHead } from '../../model/view.js';
+import { isHead, servingOf } from '../../model/view.js';
 import { contextBytes } from '../../rpc/streams/trace-context.js';
 import type { ToldOutcome } from '../ledger/fold.js';
 import type { ChainInput, Effect } from '../protocol/inputs.js';
@@ -77,7 +77,7 @@ export class Writes {
     const { versions, tickets } = this.#parts;
     const asked = pending.request.operation as AskedWrite;
     const claim = tickets.claimOf(pending.request.token, () => needsOf(asked));
-    const keys = new DecisionState(versions, this.#newest);
+    const keys = new DecisionState(versions, this.#newest, this.#isLastCopy);
     const mayRead = operationOf(asked).hasResults === true;
     let [bytes, last] = [0, ''];
     for (const { key, value = noBytes } of contentsOf(asked)) {
@@ -199,6 +199,12 @@ export class Writes {
     this.#blockEntries = Math.max(blockEntriesMin, next);
   }
 
+  /** No other member can become the head, if this one has damage. */
+  readonly #isLastCopy = (): boolean => {
+    const { active, self } = this.#parts.state;
+    return active !== undefined && servingOf(active).every(({ id }) => id === self.id);
+  };
+
   /** Loads the values that the decision of a write lacked, and collects the write again. */
   #load(write: Write): void {
     if (this.#refusedAsFull(write.pending)) return;
@@ -212,7 +218,10 @@ export class Writes {
       .then(
         () => this.#collect({ ...write, bytes }),
         (error: unknown) =>
-          this.#pending.settle(write.pending.token, notApplied(this.#pending.notLoaded(error))),
+          this.#pending.settle(
+            write.pending.token,
+            notApplied(this.#pending.notLoaded(error), this.#isLastCopy()),
+          ),
       );
   }
 
@@ -267,10 +276,17 @@ function resultsLost({ revision }: ToldOutcome, error: unknown): KeychainError {
   );
 }
 
-/** If the object of a write can't be loaded, the core never decides the write: the caller may know that nothing was applied. */
-function notApplied(error: KeychainError): KeychainError {
-  if (error.reason !== 'INTERNAL' && error.reason !== 'CORRUPT') return error;
-  return new KeychainError('NOT_SERVING', `${error.message}; nothing was applied`, {}, error);
+/**
+ * If the object of a write can't be loaded, the core never decides the write, and the proxy may try again. That would not help against
+ * damage in the last copy.
+ */
+function notApplied(error: KeychainError, isLastCopy: boolean): KeychainError {
+  const { reason, metadata } = error;
+  if (reason !== 'INTERNAL' && reason !== 'CORRUPT') return error;
+  const message = `${error.message}; nothing was applied`;
+  if (reason === 'CORRUPT' && isLastCopy)
+    return new KeychainError(reason, message, metadata, error);
+  return new KeychainError('NOT_SERVING', message, {}, error);
 }
 
 /** Request ids for callers that bring none, e.g. a bare stub at a node. */

@@ -1,7 +1,7 @@
 import { noBytes, toMapKey } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { type KeyRange, type NameRange, namesOf } from '../../model/operations/key-range.js';
-import type { Entry, StoredKeys } from '../../model/operations/key-state.js';
+import type { Detail, Entry, StoredKeys } from '../../model/operations/key-state.js';
 import type { KeyValue } from '../../model/operations/key-value.js';
 import type {
   EncodedPage,
@@ -112,11 +112,14 @@ export class DecisionState implements StoredKeys {
   missingBytes = 0;
   readonly #store: VersionStore;
   readonly #revision: () => number;
+  readonly #isLastCopy: () => boolean;
   #missing: Map<string, Figures> | undefined;
   #loaded: Map<string, KeyValue> | undefined;
   #loadedBytes = 0;
 
-  constructor(store: VersionStore, revision: () => number) {
+  /** @param isLastCopy no other member could take the write, so it may replace a version that is damaged here */
+  constructor(store: VersionStore, revision: () => number, isLastCopy = (): boolean => true) {
+    this.#isLastCopy = isLastCopy;
     this.#store = store;
     this.#revision = revision;
   }
@@ -125,11 +128,11 @@ export class DecisionState implements StoredKeys {
     return this.#missing !== undefined;
   }
 
-  find(name: string, withValue = false): KeyValue | undefined {
+  find(name: string, detail?: Detail): KeyValue | undefined {
     const store = this.#store;
     const version = store.index.find(name, this.#revision());
     if (version === undefined) return undefined;
-    if (!withValue) return this.#describe(name, version);
+    if (detail !== 'value') return this.#describe(name, version, detail);
     const loaded = this.#loaded?.get(name);
     if (loaded?.index === version.entry) return loaded;
     return store.cachedObject(version) ?? this.#miss(name, version);
@@ -143,10 +146,12 @@ export class DecisionState implements StoredKeys {
     return this.#store.index.count(range, this.#revision());
   }
 
-  entries(range: NameRange, limit: number, reverse: boolean): readonly Entry[] {
+  entries(range: NameRange, limit: number, reverse: boolean, detail?: Detail): readonly Entry[] {
     const entries: Entry[] = [];
     this.#store.index.scan(range, this.#revision(), reverse, ({ name, version }) => {
-      return entries.length < limit && entries.push([name, this.#describe(name, version)]) > 0;
+      return (
+        entries.length < limit && entries.push([name, this.#describe(name, version, detail)]) > 0
+      );
     });
     return entries;
   }
@@ -169,8 +174,10 @@ export class DecisionState implements StoredKeys {
     await Promise.all(loads);
   }
 
-  #describe(name: string, version: Figures): KeyValue {
-    return version.isDamaged ? this.#miss(name, version) : version.describe();
+  #describe(name: string, version: Figures, detail: Detail | undefined): KeyValue {
+    if (!version.isDamaged) return version.describe();
+    if (detail === 'presence' && this.#isLastCopy()) return { ...version.describe(), version: 0 };
+    return this.#miss(name, version);
   }
 
   #miss(name: string, version: Figures): KeyValue {

@@ -255,7 +255,7 @@ export class VersionStore {
 
   /** Throws CORRUPT if the record of a version was damaged at the start. */
   refuseDamaged(name: string, version: Figures): void {
-    if (version.isDamaged) throw damaged(name, version.entry, 'is damaged');
+    if (version.isDamaged) throw withRemedy(damaged(name, version.entry, 'is damaged'));
   }
 
   isCached(ticket: Ticket): boolean {
@@ -303,12 +303,12 @@ export class VersionStore {
       address: purpose === 'comparison' ? 0 : address,
     }));
     if (purpose !== 'comparison') this.misses += located.length;
-    const records = await this.#read(wanted, purpose === 'list' || purpose === 'snapshot');
+    const records = await this.#read(wanted, purpose);
     if (index !== this.index) throw replaced();
     const isCached = purpose === 'key' || (purpose === 'list' && this.#cache.mayHoldAll);
     return located.map(([name, { entry, bytes, address }], at) => {
       const [record, found = 0] = [records[at], wanted[at]?.address];
-      if (record === undefined) throw damaged(name, entry, 'is missing');
+      if (record === undefined) throw withRemedy(damaged(name, entry, 'is missing'));
       const isNews = isCached || found !== address;
       if (isNews && bytes === record.length)
         this.#remember(name, entry, found, isCached ? record : undefined);
@@ -329,8 +329,9 @@ export class VersionStore {
 
   async #read(
     wanted: readonly WantedVersion[],
-    mayScan: boolean,
+    purpose: Purpose,
   ): Promise<(Uint8Array | undefined)[]> {
+    const mayScan = purpose === 'list' || purpose === 'snapshot';
     const group = this.#loads.begin();
     try {
       const records = await this.#store.records.getVersions(wanted, mayScan);
@@ -338,6 +339,8 @@ export class VersionStore {
       // The versions of a block that a start has found in the log may still wait for their batch.
       await this.#store.records.settled();
       return await this.#store.records.getVersions(wanted, mayScan);
+    } catch (error) {
+      throw withRemedy(error);
     } finally {
       this.#loads.end(group);
     }
@@ -373,7 +376,7 @@ export class VersionStore {
     await this.#store.records.settled();
   }
 
-  /** The version that a later write has replaced; undefined: it was swept. A promise: the disk is being read. Rejects with CORRUPT. */
+  /** The version that a later write has replaced; undefined: it was swept, or damaged at the start. A promise: the disk is being read. Rejects with CORRUPT. */
   replacedObject(
     name: string,
     replaced: Version,
@@ -383,6 +386,7 @@ export class VersionStore {
       const unreadable = this.whyUnreadable(replaced.revision);
       return unreadable && Promise.reject(unreadable);
     }
+    if (version.isDamaged) return undefined;
     return this.cachedObject(version) ?? this.object(name, version, 'list');
   }
 }
@@ -409,6 +413,14 @@ function tallyOf({ live }: KeyIndex, watermark: number): string {
 export function damaged(name: string, entry: number, how: string): KeychainError {
   const record = nameOf(versionKey(entry, fromMapKey(name), false));
   return new KeychainError('CORRUPT', `record ${record} ${how}`, { record });
+}
+
+/** Tells the user what to do about the damaged record of a key. Other errors pass. */
+function withRemedy(thrown: unknown): unknown {
+  const { reason, message, metadata } = KeychainError.from(thrown);
+  if (reason !== 'CORRUPT' || metadata['record'] === undefined) return thrown;
+  const remedy = 'if no other server has a copy, overwrite or delete this key, or restore a backup';
+  return new KeychainError(reason, `${message}: ${remedy}`, { ...metadata, remedy });
 }
 
 /** A snapshot replaces the data of this node. Only a local read can meet this: a serving node never gets one (R17). */

@@ -136,14 +136,14 @@ class Run {
         return { ...nothingToShow, existed: this.#delete(toMapKey(step.value.key)) };
       case 'increment': {
         const { key, by } = step.value;
-        const before = this.#keys.find(toMapKey(key), true);
+        const before = this.#keys.find(toMapKey(key), 'value');
         const value = incremented(before?.value, by);
         if (value instanceof KeychainError) return value;
         return { ...nothingToShow, object: shownObject(this.#put(key, value, before?.lease)) };
       }
       case 'append': {
         const { key, value } = step.value;
-        const before = this.#keys.find(toMapKey(key), true);
+        const before = this.#keys.find(toMapKey(key), 'value');
         this.#put(key, Buffer.concat([before?.value ?? noBytes, value]), before?.lease);
         return nothingToShow;
       }
@@ -162,7 +162,7 @@ class Run {
 
   #get(name: string): Step {
     if (!this.#takeRoom(this.#keys.valueBytes(name))) return this.#defer(rangeOfName(name));
-    const found = this.#keys.find(name, true);
+    const found = this.#keys.find(name, 'value');
     return found === undefined ? nothingToShow : { ...nothingToShow, object: shownObject(found) };
   }
 
@@ -188,7 +188,9 @@ class Run {
     if (isMany && !this.#hasChanged(range)) return this.#defer(range);
     const entries = found.map(([name, object]) => ({
       key: fromMapKey(name),
-      ...shownObject(keysOnly ? { ...object, value: noBytes } : (keys.find(name, true) ?? object)),
+      ...shownObject(
+        keysOnly ? { ...object, value: noBytes } : (keys.find(name, 'value') ?? object),
+      ),
     }));
     return { ...nothingToShow, range: { entries, count } };
   }
@@ -233,7 +235,9 @@ class Run {
 
   #putAsked({ key, value, lease, keepValue = false, keepLease = false }: TxnPut): Step {
     const keeps = keepValue || keepLease;
-    const before = keeps ? this.#keys.find(toMapKey(key), keepValue) : undefined;
+    const before = keeps
+      ? this.#keys.find(toMapKey(key), keepValue ? 'value' : 'figures')
+      : undefined;
     if (keeps && before === undefined) return nothingToKeep(key);
     if (lease !== undefined && this.#found.leases?.has(lease) === false) return noSuchLease();
     const kept = keepLease ? before?.lease : lease;
@@ -243,7 +247,7 @@ class Run {
 
   #put(key: Uint8Array, value: Uint8Array, lease: string | undefined): KeyValue {
     const name = toMapKey(key);
-    const put = putRecord({ key, value, lease }, this.#revision, this.#keys.find(name));
+    const put = putRecord({ key, value, lease }, this.#revision, this.#keys.find(name, 'presence'));
     const isFirstWrite = this.#deleted.length === 0 && !this.#written.has(name);
     const change = isFirstWrite ? put : { ...put, replaced: this.#replaced(name) };
     this.#changes.set(name, { change: { $case: 'put', value: change } });
@@ -255,7 +259,7 @@ class Run {
 
   /** Returns whether the key existed. The deletion of an absent key changes nothing, and leaves no trace in the entry. */
   #delete(name: string): boolean {
-    if (this.#keys.find(name) === undefined) return false;
+    if (this.#keys.find(name, 'presence') === undefined) return false;
     this.#write(name, undefined);
     const replaced = this.#replaced(name);
     if (replaced === undefined) this.#changes.delete(name);
@@ -272,7 +276,7 @@ class Run {
     const namedMax = this.#limits.namedDeletionsMax ?? namedDeletionsMax;
     if (this.#namedDeletions + count <= namedMax) {
       this.#namedDeletions += count;
-      for (const [name] of this.#keys.entries(range, count, false)) this.#delete(name);
+      for (const [name] of this.#keys.entries(range, count, false, 'presence')) this.#delete(name);
       return count;
     }
     this.#checkFrozen(range);
@@ -292,7 +296,7 @@ class Run {
 
   /** The version of a key before the whole transaction. */
   #replaced(name: string): Version | undefined {
-    const before = this.#found.keys.find(name);
+    const before = this.#found.keys.find(name, 'presence');
     return before && versionOf(before);
   }
 

@@ -20,7 +20,8 @@ export function holds(
 ): boolean {
   const { key, keys, relation, target } = compare;
   const withValue = target?.$case === 'value';
-  if (keys === undefined) return isSoOf(compare, state.find(toMapKey(key), withValue));
+  if (keys === undefined)
+    return isSoOf(compare, state.find(toMapKey(key), withValue ? 'value' : 'figures'));
   const range = namesOf(keyRangeOf(keys));
   let page = state.entries(range, pageKeys, false);
   if (page.length === 0) return isSoOf(compare, undefined);
@@ -34,7 +35,7 @@ export function holds(
       if (!mayVisit(differs ? 0 : bytes)) return false;
       if (differs && relation === Relation.EQUAL) return false;
       if (differs) continue;
-      const found = withValue ? state.find(name, true) : object;
+      const found = withValue ? state.find(name, 'value') : object;
       // After a miss the result does not count: the caller loads the values, and decides again (R22).
       if (withValue && found?.value.length !== bytes) missedBytes += bytes;
       else if (!isSoOf(compare, found)) return false;

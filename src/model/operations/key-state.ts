@@ -5,14 +5,25 @@ import type { KeyValue } from './key-value.js';
 
 export type Entry = readonly [name: string, object: KeyValue];
 
+/**
+ * What a decision needs of a key. Without `value` the value may be empty. `presence` is enough to overwrite or delete a key. Only that
+ * may find a key whose record is damaged, and it then has version 0.
+ */
+export type Detail = 'presence' | 'figures' | 'value';
+
 /** The keys of one state, by their names (`toMapKey`). A decision can't wait, so all methods answer at once. */
 export interface KeyState {
-  /** Without `withValue` the value may be empty. */
-  find(name: string, withValue?: boolean): KeyValue | undefined;
+  /** @param detail by default `figures` */
+  find(name: string, detail?: Detail): KeyValue | undefined;
   valueBytes(name: string): number;
   count(range: NameRange): number;
   /** The first keys of a range, in order. Their values may be empty. */
-  entries(range: NameRange, limit: number, reverse: boolean): readonly Entry[];
+  entries(
+    range: NameRange,
+    limit: number,
+    reverse: boolean,
+    detail?: Exclude<Detail, 'value'>,
+  ): readonly Entry[];
 }
 
 /** The committed keys of a node. A value that only the disk has reads as empty: the caller must then discard its decision. */
@@ -38,9 +49,9 @@ export class ChangedState implements KeyState {
     this.#deleted = deleted;
   }
 
-  find(name: string, withValue = false): KeyValue | undefined {
+  find(name: string, detail?: Detail): KeyValue | undefined {
     if (this.#written.has(name)) return this.#written.get(name);
-    return this.#isDeleted(name) ? undefined : this.#before.find(name, withValue);
+    return this.#isDeleted(name) ? undefined : this.#before.find(name, detail);
   }
 
   valueBytes(name: string): number {
@@ -53,17 +64,22 @@ export class ChangedState implements KeyState {
     for (const part of without(range, this.#deleted)) count += this.#before.count(part);
     for (const name of this.writtenIn(range)) {
       if (this.#written.get(name) !== undefined) count += 1;
-      if (!this.#isDeleted(name) && this.#before.find(name) !== undefined) count -= 1;
+      if (!this.#isDeleted(name) && this.#before.find(name, 'presence') !== undefined) count -= 1;
     }
     return count;
   }
 
-  entries(range: NameRange, limit: number, reverse: boolean): readonly Entry[] {
+  entries(
+    range: NameRange,
+    limit: number,
+    reverse: boolean,
+    detail?: Exclude<Detail, 'value'>,
+  ): readonly Entry[] {
     const written = this.writtenIn(range);
     if (written.length + this.#deleted.length === 0)
-      return this.#before.entries(range, limit, reverse);
+      return this.#before.entries(range, limit, reverse, detail);
     const entries = without(range, this.#deleted)
-      .flatMap((part) => this.#before.entries(part, limit + written.length, reverse))
+      .flatMap((part) => this.#before.entries(part, limit + written.length, reverse, detail))
       .filter(([name]) => !this.#written.has(name));
     for (const name of written) {
       const object = this.#written.get(name);

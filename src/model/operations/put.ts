@@ -21,7 +21,7 @@ export const put: WriteOperation<'put'> = {
     if (lease !== undefined && leases?.has(lease) === false) {
       return { record: refusedRecord(fingerprintOfWrites([request])) };
     }
-    const existing = keys.find(toMapKey(request.key));
+    const existing = keys.find(toMapKey(request.key), 'presence');
     return { record: { $case: 'put', value: putRecord(request, revision, existing) } };
   },
   answer: ({ revision, refused }, served) =>
@@ -34,6 +34,7 @@ export function needsOfPut({ key, lease }: Named): readonly Need[] {
   return lease === undefined ? [write] : [write, { to: 'write', lease }];
 }
 
+/** A key whose record is damaged begins again with version 1. */
 export function putRecord(
   { key, value, lease }: Pick<PutRecord, 'key' | 'value' | 'lease'>,
   revision: number,
@@ -42,7 +43,7 @@ export function putRecord(
   return {
     key,
     value,
-    createRevision: existing?.createRevision ?? revision,
+    createRevision: existing?.version ? existing.createRevision : revision,
     version: (existing?.version ?? 0) + 1,
     replaced: existing && versionOf(existing),
     lease,
@@ -56,7 +57,7 @@ export const deletion: WriteOperation<'delete'> = {
   contents: (request) => [request],
   needs: ({ key }) => [toKey('write', key)],
   decide: ({ key }, _revision, { keys }) => {
-    const existing = keys.find(toMapKey(key));
+    const existing = keys.find(toMapKey(key), 'presence');
     const replaced = existing && versionOf(existing);
     return {
       record: { $case: 'delete', value: { key, existed: existing !== undefined, replaced } },
