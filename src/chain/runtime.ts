@@ -58,7 +58,7 @@ import { isDamaged } from './protocol/disputes.js';
 import type { ChainEvent } from './protocol/events.js';
 import type { ChainEffect, ChainInput, WipeCause } from './protocol/inputs.js';
 import { heartbeatOf } from './protocol/report.js';
-import { hasUselessPart, indexBound, spaceReport } from './protocol/space.js';
+import { hasUselessPart, indexBound, isCopying, spaceReport } from './protocol/space.js';
 import { type Remembered, startState } from './protocol/start.js';
 import type { NodeIdentity, NodeState } from './protocol/state.js';
 import { mayPeerShow } from './protocol/views.js';
@@ -262,6 +262,7 @@ export class NodeHandle {
       pace,
     );
     this.#scrubber = new Scrubber(parts);
+    options.records.copiesWhile(() => isCopying(state));
     this.#installer = new Installer({
       ...parts,
       forget: () => this.#changes.forgetAll(),

@@ -20,7 +20,7 @@ export interface VitalsParts {
   readonly clock: Pick<Clock, 'monotonic'>;
   readonly timing: Pick<Timing, 'heartbeatMs' | 'detectionMs'>;
   readonly log: Pick<EventLog, 'last' | 'synced'>;
-  readonly records: Pick<Records, 'space' | 'write'>;
+  readonly records: Pick<Records, 'space' | 'write' | 'fileBytes'>;
   readonly usage?: ProcessUsage | undefined;
 }
 
@@ -54,6 +54,7 @@ export class Vitals {
   #isStrained = false;
   /** Since when entries have been staged above this watermark. */
   #stall: { readonly watermark: number; readonly since: number } | undefined;
+  #fileBytes = Number.NaN;
   #resident = { at: Number.NEGATIVE_INFINITY, bytes: 0 };
 
   /** @param pauses of the process; the array outlives this incarnation, because a pause often ends one */
@@ -156,14 +157,16 @@ export class Vitals {
       if (left.length > 0) this.#roundTrips.set(peer, left);
       else this.#roundTrips.delete(peer);
     }
-    // Linux reads a file for it.
+    // Linux reads a file for the first, and LevelDB a directory for the second.
     if (now - this.#resident.at >= windowMs) {
       this.#resident = { at: now, bytes: usage?.residentBytes() ?? 0 };
+      this.#fileBytes = records.fileBytes;
     }
     const space = records.space();
     return {
       diskFreeBytes: space?.freeBytes ?? 0,
       diskTotalBytes: space?.totalBytes ?? 0,
+      fileBytes: Number.isNaN(this.#fileBytes) ? undefined : this.#fileBytes,
       uptimeMs: Math.floor(usage?.uptimeMs() ?? 0),
       residentBytes: this.#resident.bytes,
       syncMs,

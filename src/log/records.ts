@@ -96,6 +96,16 @@ export class Records {
     return this.#engine.blobBytes ?? 0;
   }
 
+  /** Bytes of the tables and the blob files; NaN: the engine does not know. */
+  get fileBytes(): number {
+    return this.blobBytes + (this.#engine.property?.('rocksdb.total-sst-files-size') ?? Number.NaN);
+  }
+
+  /** As `StorageEngine.copiesWhile`. */
+  copiesWhile(isCopying: () => boolean): void {
+    this.#engine.copiesWhile?.(isCopying);
+  }
+
   /** As `StorageEngine.verify`. */
   async verify(range: ScanRange, rest?: () => Promise<void>): Promise<void> {
     await this.#engine.verify?.(range, rest);

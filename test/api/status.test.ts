@@ -152,6 +152,24 @@ t.test(
   },
 );
 
+t.test('a copy that may not fit is a warning, before and after a disk is replaced', async (t) => {
+  const gibibyte = 2 ** 30;
+  const withDisk = (id: string, total: number, files: number): NodeStatus => {
+    const [diskTotalBytes, fileBytes] = [total * gibibyte, files * gibibyte];
+    const diskFreeBytes = diskTotalBytes - fileBytes;
+    const disk = { diskTotalBytes, diskFreeBytes, diskRoomBytes: diskFreeBytes - 2 * gibibyte };
+    const vitals = { ...NodeVitals.decode(Uint8Array.of()), ...disk, fileBytes };
+    return node(id, { vitals: { ...vitals, dataBytes: 4 * fileBytes } });
+  };
+  const warned = (members: readonly Member[], ...nodes: readonly NodeStatus[]) =>
+    problemsOf(reportOf(members, nodes)).filter((each) => each.startsWith('copy-too-large'));
+  const two = ['a', 'b'].map(serving);
+  t.same(warned(two, withDisk('a', 100, 75), withDisk('b', 100, 76)), ['copy-too-large b']);
+  const joining = [serving('a'), memberOf('b', MemberState.SYNCING)];
+  t.same(warned(joining, withDisk('a', 100, 40), withDisk('b', 53, 1)), ['copy-too-large b']);
+  t.same(warned(joining, withDisk('a', 100, 40), withDisk('b', 55, 30)), []);
+});
+
 t.test('a node whose disk is not mounted is shown once, and asked for its disk', async (t) => {
   const had = { ...memberOf('a', MemberState.LASTSRV), storeId: new Uint8Array([1]) };
   const runs = {

@@ -8,7 +8,7 @@ function setUp() {
   const probes: number[] = [];
   const space = () => ({ freeBytes: 3, totalBytes: 10 });
   const log = { last: entry, synced: entry };
-  const records = { space, write: () => probes.push(time.now) };
+  const records = { space, fileBytes: 0, write: () => probes.push(time.now) };
   const usage = {
     cpuMs: () => time.cpuMs,
     uptimeMs: () => time.now,

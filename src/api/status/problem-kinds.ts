@@ -220,6 +220,11 @@ const rows = {
     meaning:
       'A node has [quarantined](#quarantined-stores) a store that differed from the chain. It may hold acknowledged writes that the cluster lacks.',
   },
+  'copy-too-large': {
+    severity: 'warning',
+    meaning:
+      'A [copy of the data](#full-disks) may not fit on the disk of a node: the one that it takes now, or one after a replacement by a disk of the same size.',
+  },
   'store-quarantined': {
     severity: 'advice',
     meaning:

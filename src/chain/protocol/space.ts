@@ -42,6 +42,11 @@ export function roomOf({ disk, dataBytes }: SpaceReading): number | undefined {
   return Math.max(0, Math.floor(disk.freeBytes - needed));
 }
 
+/** Does the node take a state transfer, or the log that it lacks? Otherwise it gets writes as they happen. */
+export function isCopying({ active, self, replica }: NodeState): boolean {
+  return !replica.isCurrent && (active === undefined || !countsIn(active, self));
+}
+
 /** R17: a partial snapshot is kept only if enough space remains for the node's admission. */
 export function mayKeepPart(reading: SpaceReading): boolean {
   return (roomOf(reading) ?? Infinity) > (reading.disk?.freeBytes ?? 0) / 2;

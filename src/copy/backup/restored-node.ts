@@ -131,6 +131,7 @@ async function openStore({
   await folder.raiseFormat(formatOfRecords(recordLevelKnown));
   await folder.switchToVersions();
   const { log, records } = await openLog({ engine: folder.engine, fatal });
+  records.copiesWhile(() => true);
   return { log, records, versions: new VersionLoader(records), storeId: folder.storeId };
 }
 

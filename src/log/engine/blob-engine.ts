@@ -10,6 +10,7 @@ import {
   referenceIn,
   withValues,
 } from './blob-reference.js';
+import { areCompressible } from './compressible.js';
 import {
   type Addressed,
   type BlobExtent,
@@ -61,6 +62,7 @@ export class BlobEngine implements StorageEngine {
   #append: Append;
   #reads = new RunningReads();
   #isAllowed = false;
+  #isCopying = (): boolean => false;
   #damage: string | undefined;
   /** The writes under way, and the end of the last one. */
   #writes = 0;
@@ -98,6 +100,10 @@ export class BlobEngine implements StorageEngine {
 
   allowBlobs(): void {
     this.#isAllowed = true;
+  }
+
+  copiesWhile(isCopying: () => boolean): void {
+    this.#isCopying = isCopying;
   }
 
   get blobBytes(): number {
@@ -198,7 +204,8 @@ export class BlobEngine implements StorageEngine {
       if (op.type === 'put' && isVersion(op.key) && valueBytesOf(op) >= valueBytesMin)
         large.push(op);
     }
-    const isSeparated = this.#isAllowed && large.length > 0 && bytesOf(large) >= batchBytesMin;
+    const isWorth = this.#isAllowed && large.length > 0 && bytesOf(large) >= batchBytesMin;
+    const isSeparated = isWorth && !(this.#isCopying() && areCompressible(large));
     return this.#inOrder(() => {
       if (this.#failure !== undefined) return Promise.reject(this.#failure);
       this.#collector?.noteWrite(ops);

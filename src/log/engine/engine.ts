@@ -152,6 +152,11 @@ export interface StorageEngine {
   reclaim?(range: ScanRange): Promise<void>;
   /** From now on the engine may keep large versions in blob files, which releases before 0.5.0 can't read. */
   allowBlobs?(): void;
+  /**
+   * While `isCopying` holds, compressible values stay out of blob files. The source of a copy may have got them one at a time, and so
+   * has them compressed.
+   */
+  copiesWhile?(isCopying: () => boolean): void;
   /** Bytes of the blob files, with the values of deleted records. */
   readonly blobBytes?: number;
   /** Gives the disk back what those values need. Files that are damaged, or too large to copy on this disk, stay. */

@@ -1,4 +1,5 @@
 import { deepEqual, ok } from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
 import t from 'tap';
 import { toMapKey } from '../../../src/base/bytes.js';
 import { KeychainError } from '../../../src/base/errors.js';
@@ -51,6 +52,34 @@ t.test('only the large versions of a large batch go to a file', async (t) => {
   for (const op of batch) t.equal(text((await engine.get(op.key)) ?? key('')), text(op.value));
   const reference = (await disk.get(key('a2'))) ?? key('');
   t.throws(() => unseal(key('a2'), reference), { message: /checksum/ }, 'a reference is no record');
+});
+
+t.test('a copy keeps compressible values out of the files, and no others', async (t) => {
+  const json = (at: number): Buffer =>
+    Buffer.from(
+      JSON.stringify(Array.from({ length: 40 }, (_, port) => ({ name: `web-${at}`, port }))),
+    );
+  const same = randomBytes(10_000);
+  const kinds: Record<string, readonly [(at: number) => Uint8Array, goesToFile: boolean]> = {
+    JSON: [json, false],
+    'JSON among random values': [(at) => (at % 7 < 4 ? json(at) : randomBytes(1_100)), false],
+    'equal values that share a block': [() => same.subarray(0, 1_100), false],
+    'equal values that do not': [() => same, true],
+    random: [() => randomBytes(3_000), true],
+    base64: [() => Buffer.from(randomBytes(3_000).toString('base64')), true],
+  };
+  for (const [kind, [valueAt, goesToFile]] of Object.entries(kinds)) {
+    const { engine } = await opened();
+    const batch = Array.from({ length: 100 }, (_, at) => put(key(`a${at}`), valueAt(at)));
+    let isCopying = true;
+    engine.copiesWhile(() => isCopying);
+    await engine.write(batch, synced);
+    const copiedBytes = engine.blobBytes;
+    t.equal(copiedBytes > 0, goesToFile, kind);
+    isCopying = false;
+    await engine.write(batch, synced);
+    t.ok(engine.blobBytes > copiedBytes, `${kind}, after the copy`);
+  }
 });
 
 t.test('no batch refers to a value that is not synced', async (t) => {

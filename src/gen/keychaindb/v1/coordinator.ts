@@ -597,7 +597,11 @@ export interface NodeVitals {
     | number
     | undefined;
   /** Absent: no limit is near, or the release is before 0.6.0. */
-  readonly nearLimits?: NearLimits | undefined;
+  readonly nearLimits?:
+    | NearLimits
+    | undefined;
+  /** Of the store's tables and blob files. Absent: not known, or the release is before 0.6.0. */
+  readonly fileBytes?: number | undefined;
 }
 
 export interface NearLimits {
@@ -4148,6 +4152,7 @@ function createBaseNodeVitals(): NodeVitals {
     links: undefined,
     stalledMs: undefined,
     nearLimits: undefined,
+    fileBytes: undefined,
   };
 }
 
@@ -4239,6 +4244,9 @@ export const NodeVitals: MessageFns<NodeVitals> = {
     }
     if (message.nearLimits !== undefined) {
       NearLimits.encode(message.nearLimits, writer.fork(642)).join();
+    }
+    if (message.fileBytes !== undefined) {
+      writer.uint64(680, message.fileBytes);
     }
     return writer;
   },
@@ -4486,6 +4494,14 @@ export const NodeVitals: MessageFns<NodeVitals> = {
             }
 
             message.nearLimits = NearLimits.decode(reader, reader.uint32());
+            continue;
+          }
+          case 85: {
+            if (tag !== 680) {
+              break;
+            }
+
+            message.fileBytes = reader.uint64Number();
             continue;
           }
         }

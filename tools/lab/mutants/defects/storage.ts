@@ -320,6 +320,27 @@ export const store: readonly Mutant[] = [
     '',
   ),
   one(
+    'store: a comparison trusts the figures of a damaged version',
+    'R18',
+    'chain/store/stored-state.ts',
+    "detail === 'presence' && this.#isLastCopy()",
+    "detail !== 'value' && this.#isLastCopy()",
+  ),
+  one(
+    'store: a head replaces a damaged version that others have intact',
+    'R18',
+    'chain/store/stored-state.ts',
+    '&& this.#isLastCopy())',
+    '&& (this.#isLastCopy() || true))',
+  ),
+  one(
+    'blobs: a copy stores compressible values uncompressed',
+    'R31',
+    'log/engine/blob-engine.ts',
+    'this.#isCopying() && areCompressible(large)',
+    'this.#isCopying() && areCompressible([])',
+  ),
+  one(
     'store: a running list does not hold its state',
     'R20',
     'chain/store/compaction.ts',
@@ -408,7 +429,7 @@ export const store: readonly Mutant[] = [
     'store: a version without its record reads as empty',
     'R18',
     'chain/store/version-store.ts',
-    "if (record === undefined) throw damaged(name, entry, 'is missing');",
+    "if (record === undefined) throw withRemedy(damaged(name, entry, 'is missing'));",
     'if (record === undefined) return take(Uint8Array.of(), entry, at);',
   ),
   one(
