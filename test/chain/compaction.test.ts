@@ -64,8 +64,9 @@ t.test(
   },
 );
 
-for (const [name, fill, bytesPerSecond, diskRoomBytes, restsMs] of [
+for (const [name, fill, bytesPerSecond, diskRoomBytes, restsMs, bytesPerSlice = 0] of [
   ['a compaction keeps to its share', 0.9, 10e6, 1e12, [40, 40]],
+  ['a compaction that writes outrun allows no rest', 0.9, 10e6, 1e12, [40, 0], 12e6],
   ['a log above its bound leaves half the time to light writes', 1.1, 10e3, 1e12, [10, 10]],
   ['a log above its bound allows no rest under heavy writes', 1.1, 10e6, 1e12, [0, 0]],
   ['a log above its bound allows no rest without writes', 1.1, 0, 1e12, [0, 0]],
@@ -89,6 +90,7 @@ for (const [name, fill, bytesPerSecond, diskRoomBytes, restsMs] of [
       while (rests.length < 3) {
         clock.stall(10);
         if (bytesPerSecond > 0) ledger.last = { generation: 1, index: ledger.last.index + 1 };
+        ledger.bytes += bytesPerSlice;
         const before = clock.monotonic();
         yield 0;
         rests.push(clock.monotonic() - before);
@@ -162,10 +164,10 @@ t.test('the rewrite of a large store waits until clients write little', async (t
 });
 
 t.test(
-  'blob files are collected when a third of them is garbage, also after a start',
+  'blob files are collected when an eighth of the data is garbage, also after a start',
   async (t) => {
     const failed = (error: unknown) => t.error(error);
-    const engine = Object.assign(new MemoryEngine(), { blobBytes: 14e9 });
+    const engine = Object.assign(new MemoryEngine(), { blobBytes: 11e9 });
     const { log, records } = await openLog({ engine, fatal: failed });
     log.reset({ generation: 1, index: 1 });
     const state = startState(identityOf('b'), 1, timing, 0);

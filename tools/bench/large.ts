@@ -12,10 +12,19 @@ import { withMemoryCap } from './cgroups.js';
 import { baselineOf, type ClusterOptions, startCluster } from './cluster.js';
 import { goClient } from './go-client.js';
 import { cleanUp, flagsOf, run } from './programs.js';
-import { alternate, attempt, compare, printRow, printTable, say, shown } from './report.js';
+import {
+  alternate,
+  attempt,
+  compare,
+  printNote,
+  printRow,
+  printTable,
+  say,
+  shown,
+} from './report.js';
 import { chosen, type Settings } from './settings.js';
 
-const rows = { 'beside-etcd': besideBaseline, life, scrub, comparison } as const;
+const rows = { 'beside-etcd': besideBaseline, life, level, scrub, comparison } as const;
 export const largeRows = Object.keys(rows) as (keyof typeof rows)[];
 
 interface Size {
@@ -24,6 +33,8 @@ interface Size {
 }
 
 const stepMsMax = 3_600_000;
+/** Write-ahead logs, and garbage that is not worth a rewrite. */
+const unfreedBytesMax = 128 << 20;
 export const largeValueBytes = 10_000;
 const probed = { key: btoa('probe') };
 /** At the default share, one pass over a large store takes hours. */
@@ -119,12 +130,15 @@ async function life(size: Size, settings: Settings): Promise<void> {
   const { rounds } = settings;
   const { lab, first, capped, load, busy } = await filledStore(size, settings);
   const file = join(lab.dir, 'backup');
+  const filledBytes = diskBytesOf(first);
+  const isFreed = async () => diskBytesOf(first) <= 1.5 * filledBytes + unfreedBytesMax;
+  const freed = () => until('the disk has the space back', isFreed, stepMsMax, 200);
   for (let pass = 1; pass <= rounds; pass += 1) {
     await step('overwrite', first, () => load('fill:16', pass));
     await step(
       'compaction',
       first,
-      busy(() => compact(first)),
+      busy(() => compact(first).then(freed)),
     );
   }
   await lab.kill('s1');
@@ -149,6 +163,25 @@ async function life(size: Size, settings: Settings): Promise<void> {
     busy(() => start(lab, 's2')),
   );
   await step('check of all values', second, () => load('check:4', rounds, second));
+}
+
+/** Overwrites all keys and compacts, again and again. Nothing waits for the server to free its disk. */
+async function level(size: Size, settings: Settings): Promise<void> {
+  const { first, load } = await filledStore(size, settings);
+  const peaks: number[] = [];
+  for (let pass = 1; pass <= settings.rounds; pass += 1) {
+    let peak = 0;
+    const timer = setInterval(() => (peak = Math.max(peak, diskBytesOf(first))), 200);
+    const overwrite = () => load('fill:16', pass).then(() => compact(first));
+    await step('overwrite and compact', first, overwrite).finally(() => clearInterval(timer));
+    peaks.push(peak / (size.keys * size.bytes));
+  }
+  await step('check of all values', first, () => load('check:4', settings.rounds));
+  printNote(`The disk at the peak of each round, to the values: ${peaks.map(shown).join(', ')}.`);
+}
+
+function diskBytesOf({ dataDir }: LabProcess): number {
+  return storeBytes(join(dataDir, 'node'));
 }
 
 async function scrub(size: Size, settings: Settings): Promise<void> {
@@ -205,7 +238,7 @@ async function step(name: string, server: LabProcess, work: () => Promise<unknow
   const figures = [
     (performance.now() - began) / 1_000,
     procField(server.pid, 'status', 'VmHWM') / 1_024,
-    storeBytes(join(server.dataDir, 'node')) / 1e9,
+    diskBytesOf(server) / 1e9,
   ];
   printRow([name, ...figures.map(shown), typeof p99 === 'number' ? shown(p99) : '']);
 }
@@ -264,11 +297,9 @@ async function joinSecond(lab: Lab): Promise<void> {
   );
 }
 
-/** Resolves when the disk has the space back. */
 async function compact(server: LabProcess): Promise<void> {
   const { header } = await call<{ header: { revision: string } }>(server, 'kv/put', probed);
   await call(server, 'kv/compaction', { revision: header.revision });
-  await call(server, 'maintenance/defragment', {}, stepMsMax);
 }
 
 function snapshot(

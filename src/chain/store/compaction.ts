@@ -32,7 +32,7 @@ import { holdMs, type VersionStore } from './version-store.js';
  * 2. The core drops the log before the new base, once no follower needs it.
  * 3. The dropped blocks are deleted, and so are the versions that only states before the log show.
  * 4. A large index is saved when a third of it differs from the saved one.
- * 5. When the deleted records are a large part of the store, the blob files are collected, and RocksDB rewrites its tables. The rewrite
+ * 5. When enough records are deleted, the blob files are collected, and RocksDB rewrites its tables. The rewrite
  *    waits while clients write much: RocksDB's own merges then free the space.
  */
 
@@ -72,6 +72,10 @@ const retryMs = 60_000;
 const sliceMs = 5;
 /** The work is urgent above this part of the log's bound. A joining member replays the log, which takes longer than a snapshot of the same size. */
 const restingFillMax = 1.05;
+/** It is also urgent once clients have written this part of the data since it began: they fill the disk faster than it frees it. */
+const outrunShare = 1 / 32;
+/** Blob files are collected when deleted values amount to this part of the kept versions. */
+const collectedShare = 1 / 8;
 /**
  * Urgent work keeps to this share of the time while clients write at most so many bytes: it is still several times faster than they are.
  * Without rests, a write waits for a slice in each of its turns, and writes pile up during a garbage collection.
@@ -106,6 +110,8 @@ export class Compaction {
   /** The ledger as it was at the last attempt at a base. */
   #tried = { historyFrom: 0, bytes: 0, index: 0 };
   #hasDropped = true;
+  /** The ledger's bytes when the run began. */
+  #bytesAtStart = 0;
   /** Bytes of deleted records that may still be in RocksDB's tables. */
   #deletedBytes = 0;
   /** Bytes of deleted versions that may still be in blob files. */
@@ -204,9 +210,12 @@ export class Compaction {
   }
 
   #isCollectionDue(): boolean {
-    const { state, records } = this.#parts;
+    const { state, records, versions } = this.#parts;
     if (records.blobBytes === 0 || this.#sweptBytes === 0 || state.incomplete) return false;
-    return isTight(state) || this.#isMuch(this.#sweptBytes);
+    const inFiles = Math.min(this.#sweptBytes, records.blobBytes);
+    const isWorth =
+      inFiles >= collectedShare * versions.index.bytes && isWorthBase(state, inFiles, 0);
+    return isWorth || isTight(state) || this.#isMuch(this.#sweptBytes);
   }
 
   #isMuch(deletedBytes: number): boolean {
@@ -267,6 +276,7 @@ export class Compaction {
       this.#countedFrom = 0;
       this.#unverifiedHash = undefined;
     }
+    this.#bytesAtStart = this.#ledger.bytes;
     if (isDue && !this.#isOver) await this.#moveBase(isAll);
     if (this.#hasDropped && !this.#isOver) await this.#deleteDropped();
     if (!this.#hasDropped && !this.#isOver && this.#isSaveDue()) await this.#saveIndex();
@@ -289,6 +299,12 @@ export class Compaction {
     return this.#pace.isStopped || incomplete || removed || ledger !== this.#ledger;
   }
 
+  get #isOutrun(): boolean {
+    const { state, versions } = this.#parts;
+    const written = this.#ledger.bytes - this.#bytesAtStart;
+    return written >= outrunShare * versions.index.live.bytes && isWorthBase(state, written, 0);
+  }
+
   /** Lets other work run after each slice. False: the run is over. */
   async #goesOn(hasBlockedSyncs = false): Promise<boolean> {
     const { state, clock } = this.#parts;
@@ -297,7 +313,7 @@ export class Compaction {
       this.#indexAtSliceEnd = state.ledger.last.index;
       const isHurried = this.#hurried > 0 && !(hasBlockedSyncs && mayYield);
       // Full rests would let the log grow faster than it shrinks.
-      if (isHurried || this.#isOver || fillOf(state) > restingFillMax) {
+      if (isHurried || this.#isOver || fillOf(state) > restingFillMax || this.#isOutrun) {
         if (mayYield && !this.#isOver && this.#written.perMs <= lightBytesPerMs)
           await this.#pace.rest(Infinity, urgentShare);
         await nextTurn(clock);
@@ -369,13 +385,13 @@ export class Compaction {
     return this.#isOver ? undefined : { id: next.at, bytes, revision: next.revision };
   }
 
-  /** A fold also checks the log before it is dropped (R18). Only a full log or a waiting caller is worth omitting that check. */
+  /** A fold also checks the log before it is dropped (R18). Only urgent work is worth omitting that check. */
   #mayUseSummaries(): boolean {
     const { state } = this.#parts;
     const { damage, suspicion, disputes } = state.findings;
     const isInDoubt = damage !== undefined || suspicion !== undefined || disputes.length > 0;
     if (isInDoubt || this.#unverifiedHash !== undefined) return false;
-    return this.#hurried > 0 || fillOf(state) > 1;
+    return this.#hurried > 0 || fillOf(state) > 1 || this.#isOutrun;
   }
 
   /** A watch may begin with the first revision of history, so the log keeps the writes of that revision (R24). */
