@@ -99,6 +99,8 @@ export interface NodeOptions {
   readonly usage?: ProcessUsage | undefined;
   readonly health?: (() => ProcessHealth) | undefined;
   readonly life?: () => ServerLife | undefined;
+  /** The size of the store's files. Each heartbeat asks. */
+  readonly storeBytes?: () => number | undefined;
   readonly archiveVitals?: () => ArchiveVitals | undefined;
   /** Outlasts incarnations: a wrong clock stays wrong. */
   readonly clusterClock?: ClusterClock;
@@ -536,6 +538,7 @@ export class NodeHandle {
       standby,
       standbyLagAgeMs: standby?.lag && Math.max(0, this.#options.clock.wall() - standby.lag.at),
       life: this.#options.life?.(),
+      storeBytes: this.#options.storeBytes?.(),
       archive: this.#options.archiveVitals?.(),
       clientAuthUnset: this.#options.clientAuthUnset,
       engine: this.#options.engineName,

@@ -49,6 +49,8 @@ export interface ClientMeterOptions {
   readonly load: RecentLoad;
   readonly clock: Pick<Clock, 'monotonic'>;
   readonly slowMs: number;
+  /** Spans leave the server, so with --authors=false they name no client. */
+  readonly isAnonymousInSpans?: boolean;
   slow(request: SlowRequest, kind: 'read' | 'write'): void;
 }
 
@@ -120,10 +122,12 @@ export class ClientMeter {
     const { address, user, certificate } = this.#clientOf(call, token, reasonOf(answer));
     const extent = extentOf(asked);
     const prefix = extent === undefined ? '' : prefixOf(firstKeyOf(extent));
-    const attributes: Record<string, string> = { 'client.address': address };
+    const attributes: Record<string, string> = {};
+    if (prefix !== '') attributes['keychaindb.prefix'] = prefix;
+    if (this.#options.isAnonymousInSpans) return attributes;
+    attributes['client.address'] = address;
     if (user !== '') attributes['user.name'] = user;
     if (certificate !== '') attributes['keychaindb.certificate'] = certificate;
-    if (prefix !== '') attributes['keychaindb.prefix'] = prefix;
     return attributes;
   }
 

@@ -2,8 +2,8 @@ import { MessageWriter } from '../base/message-writer.js';
 import type { Attributes, Span } from './span.js';
 
 /*
- * Encodes spans in OTLP's Protobuf (opentelemetry/proto/trace/v1/trace.proto). A write makes five spans at each server, and the SDK's
- * encoder took longer for them than the server for the write. This one writes each span once, when it is recorded, and allocates nothing.
+ * Encodes spans in OTLP's Protobuf (opentelemetry/proto/trace/v1/trace.proto). A write makes five spans at each server, so their encoding
+ * decides what tracing costs. Each span is written once, when it is recorded, without the objects that the SDK's encoder needs.
  */
 
 /** The tags of the fields: number and wire type. */

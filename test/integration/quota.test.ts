@@ -25,6 +25,7 @@ t.test('status has the vitals of each node, and each has a reserve', async (t) =
     t.ok(
       0 < Number(node.diskFreeBytes) && Number(node.diskFreeBytes) <= Number(node.diskTotalBytes),
     );
+    t.ok(Number(node.storeBytes) > 0);
     t.ok(Number(node.uptimeMs) > 0 && Number(node.residentBytes) > 10e6);
   }
   t.ok(statSync(join(dataDir, 'node', 'reserve')).size >= 1 << 20);

@@ -6,6 +6,7 @@ import t, { type Test } from 'tap';
 import { connect, type KeychainClient } from '../../src/client/client.js';
 import { chromiumPath, errorsOf, startChromium } from '../../tools/lab/browser/chromium.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
+import { storedByKubernetes } from '../support/kubernetes-objects.js';
 
 t.setTimeout(800_000);
 const path = chromiumPath();
@@ -186,6 +187,7 @@ async function fitsDarkPhone(t: Test, { page }: Scene): Promise<void> {
   const texts = {
     Chain: 'Coordinators',
     Keys: 'All keys',
+    Changes: 'Undo…',
     Writes: 'Slow and',
     Locks: 'Locks and elections',
     Watches: 'Open watches',
@@ -312,6 +314,65 @@ async function bearsRealData(t: Test, { page, client, see }: Scene): Promise<voi
   await page.getByText('Decimal id').waitFor({ state: 'detached' });
 }
 
+async function followsChanges(t: Test, { page, client, head, see }: Scene): Promise<void> {
+  const click = (name: string) => page.getByRole('button', { name }).first().click();
+  const rows = page.locator('.changes > li');
+  await page.getByRole('link', { name: 'Changes' }).click();
+  await page.getByLabel('Kind').selectOption('Evictions');
+  await rows.getByText(`${head} was evicted from the chain (`).first().waitFor();
+  await page.getByLabel('Prefix').fill('feed/');
+  await page.getByLabel('Kind').selectOption('All');
+  await see('No change since');
+  await client.put('feed/db', storedByKubernetes('secrets', 0));
+  await client.put('feed/db', storedByKubernetes('secrets', 1));
+  await client.put('elsewhere', 'v');
+  await client.put('feed/<b>', '<i>text</i>');
+  await rows.first().getByText('<i>text</i>').waitFor();
+  t.match(await rows.nth(1).textContent(), /127\.0\.0\.1feed\/dbSecret shop\/db/);
+  await click('feed/db');
+  await see('(hidden, changed)');
+  t.equal(await page.getByText('other-password').count(), 0);
+  t.same(await barriersIn(page), []);
+  await page.getByLabel('Show the values of this Secret').check();
+  await see('other-password');
+  const { revision } = await client.txn({ success: [{ deleteRange: { prefix: 'feed/' } }] });
+  await click('Resume');
+  await page.getByRole('link', { name: `Undo revision ${revision}` }).click();
+  await click('Restore these keys');
+  await see('+ kind: Secret');
+  await click('Restore 2 keys');
+  await see('Restored 2 of 2 keys');
+  await page.goto(new URL('#/changes?prefix=feed/&by=10.0.0.1', page.url()).href);
+  await see('No change since');
+  await page.goto(
+    new URL(`#/changes?prefix=feed/&by=127.0.0.1&until=${revision}`, page.url()).href,
+  );
+  await see('No other change since');
+  await rows.nth(3).waitFor();
+  t.equal(await rows.count(), 4);
+  await page.getByRole('link', { name: 'Servers' }).click();
+  await see('Store on disk');
+}
+
+/** Root is logged in. */
+async function losesQuorum(t: Test, { lab, page, see }: Scene): Promise<void> {
+  const others = lab.processes.filter(({ http }) => http !== new URL(page.url()).host);
+  await page.goto(new URL('#/keys?key=elsewhere', page.url()).href);
+  await see('Mod revision');
+  for (const { id } of others) await lab.kill(id);
+  await see('This data may be stale');
+  await page.getByRole('button', { name: 'Log out' }).click();
+  await page.getByLabel('User').fill('root');
+  await page.getByLabel('Password').fill('the-secret-of-root-2');
+  await page.getByRole('button', { name: 'Log in' }).click();
+  await page.getByRole('link', { name: 'feed/' }).waitFor();
+  await page.locator('.version').getByText('127.0.0.1').waitFor();
+  await see('This data may be stale');
+  t.same(await barriersIn(page), []);
+  for (const { id } of others) lab.start(id);
+  await page.getByText('This data may be stale').waitFor({ state: 'detached', timeout: 120_000 });
+}
+
 async function logsIn(t: Test, { lab, page, client }: Scene): Promise<void> {
   const password = 'the-secret-of-root';
   await client.auth.addUser('root', password);
@@ -354,8 +415,12 @@ t.test('the console in a browser', { skip }, async (t) => {
   await t.test('changes and hides nothing in a store of real size', (t) => bearsRealData(t, scene));
   await t.test('restores the keys of a past state', (t) => restoresKeys(t, scene));
   await t.test('finds a lease by its key, and lists servers', (t) => findsLease(t, scene));
+  await t.test('follows changes, hides Secrets, and leads to an undo', (t) =>
+    followsChanges(t, scene),
+  );
   t.same(scene.errors, []);
   await t.test('asks for a login where the cluster needs users', (t) => logsIn(t, scene));
+  await t.test('shows the own data of a server without a quorum', (t) => losesQuorum(t, scene));
 });
 
 t.test('over TLS a user sees only one prefix', { skip }, async (t) => {
@@ -383,6 +448,7 @@ t.test('over TLS a user sees only one prefix', { skip }, async (t) => {
     keys: '2 keys',
     usage: 'Largest',
     locks: 'host of app/leader',
+    changes: 'app/a',
   };
   for (const [view, text] of Object.entries(views)) {
     await reader.goto(`${origin}/#/${view}`);

@@ -49,3 +49,25 @@ t.test('a long call counts while it runs, and only once', async (t) => {
   await settled();
   t.has(weights(), { requests: 1, milliseconds: 2_000 });
 });
+
+t.test('a span names what `top` shows, and no client where authors are off', async (t) => {
+  const load = new RecentLoad();
+  const options = { load, clock: new ManualClock(), slowMs: Infinity, slow: () => undefined };
+  const call = new PlainCall('grpc', { peer: { address: '10.0.0.7:1' } } as Connection);
+  const range = { ...RangeRequest.decode(noBytes), prefix: Buffer.from('/registry/pods/shop/') };
+  const token = `${Buffer.from('ann').toString('base64url')}.1.1.${'x'.repeat(43)}`;
+  const read = { ...Operation.decode(noBytes), token, operation: askedOf('range', range) };
+  const meter = new ClientMeter(options);
+  meter.answered(call, read, undefined, 1, 0);
+  const prefix = { 'keychaindb.prefix': load.report(0).prefixes.at(-1)?.prefix };
+  t.same(prefix, { 'keychaindb.prefix': '/registry/pods/' });
+  t.same(meter.attributes(call, read, undefined), {
+    ...prefix,
+    'client.address': '10.0.0.7',
+    'user.name': 'ann',
+  });
+  t.same(
+    new ClientMeter({ ...options, isAnonymousInSpans: true }).attributes(call, read, undefined),
+    prefix,
+  );
+});

@@ -77,6 +77,7 @@ async function takeOthers({ page, take }: Pictures, address: string, trace: stri
   /** Each place, and a text that stands there when all is read. */
   const places = {
     keys: ['#/keys?prefix=services/eu/&key=services/eu/web', 'History'],
+    changes: ['#/changes?prefix=services/eu/&span=100000', 'No other change'],
     write: [`#/writes?trace=${trace}`, 'acknowledges it'],
   } as const;
   for (const [name, [place, text]] of Object.entries(places)) {
@@ -112,6 +113,7 @@ async function main(path: string): Promise<void> {
     await lab.serving(lab.processes.map(({ id }) => id));
     await pause(part);
     await opened.take('chain');
+    await client.delete('services/eu/mail');
     const written = await fetch(`${address}/v1/keys/greeting`, {
       method: 'PUT',
       body: '{"valueText":"hello again"}',

@@ -11,6 +11,7 @@ import {
   listOf,
   long,
   orNull,
+  partial,
   served,
   text,
 } from '../json/schemas.js';
@@ -32,6 +33,7 @@ export const authRoutes: readonly ApiRoute[] = [
   }),
   route('GET', '/v1/auth', {
     says: 'Show users, roles and permissions',
+    query: partial({ local: flag }),
     answer: answer({
       enabled: flag,
       authRevision: long,
@@ -43,7 +45,8 @@ export const authRoutes: readonly ApiRoute[] = [
       served,
     }),
     async run(request) {
-      return json(authJson(await request.run('getAuth', { local: false, summary: false })));
+      const local = request.query.local === true;
+      return json(authJson(await request.run('getAuth', { local, summary: false })));
     },
   }),
   route('POST', '/v1/auth', {

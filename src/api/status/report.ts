@@ -109,9 +109,11 @@ export interface NodeRow {
   readonly comparedIndex: string | null;
   /** The deprecated name of `comparedIndex`. */
   readonly comparedRevision: string | null;
-  /** Of the file system of the data directory. These five are also `null` for a node that does not report them. */
+  /** Of the file system of the data directory. These six are also `null` for a node that does not report them. */
   readonly diskFreeBytes: number | null;
   readonly diskTotalBytes: number | null;
+  /** The size of the store's files; `null` for a node before release 0.6.0. */
+  readonly storeBytes: number | null;
   /** The median of the latest syncs; `null` before the first one. */
   readonly syncMs: number | null;
   readonly uptimeMs: number | null;
@@ -287,6 +289,7 @@ function vitalsRow(vitals: NodeVitals | undefined) {
   return {
     diskFreeBytes: vitals?.diskTotalBytes ? vitals.diskFreeBytes : null,
     diskTotalBytes: vitals?.diskTotalBytes || null,
+    storeBytes: vitals?.storeBytes ?? null,
     syncMs: vitals?.syncMs ? Math.round(100 * vitals.syncMs) / 100 : null,
     uptimeMs: vitals?.uptimeMs ?? null,
     residentBytes: vitals?.residentBytes || null,

@@ -1,20 +1,23 @@
 import { keyVersionJson } from '../../api/json/json.js';
 import { authorText } from '../../base/author-text.js';
-import { toMapKey } from '../../base/bytes.js';
+import { equalBytes, toMapKey } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
+import { kubernetesObject, treeOf } from '../../base/kubernetes-object.js';
 import { shown } from '../../base/output-text.js';
 import { columnsIn, escaped, say } from '../../base/terminal-text.js';
 import type { KeychainClient, KeyVersion } from '../../client/client.js';
+import { differenceOf } from '../../copy/undo/difference.js';
 import { rangeOfName } from '../../model/operations/key-range.js';
 import { archiveReadFlags } from '../flags/archive-flags.js';
 import { print, terminalWidth } from '../terminal/output.js';
 import { clientCommand } from './client-command.js';
 import { type ArchiveFlags, archiveOption, openClusterArchive } from './past-changes.js';
-import { localFlag, nodeFlag, readOptionsOf } from './read-verbs.js';
+import { localFlag, nodeFlag, readOptionsOf, showSecretsFlag } from './read-verbs.js';
 
 /** The archive gives the oldest version first. Only the newest ones within so many bytes are kept to be printed. */
 const archivedBytesMax = 256 << 20;
 const versionBytes = 256;
+const differenceLinesMax = 400;
 
 export const history = clientCommand('history', {
   help: 'Print the versions of a key with their times and authors, newest first.',
@@ -28,10 +31,11 @@ export const history = clientCommand('history', {
       variable: false,
     },
     ...archiveReadFlags,
+    ...showSecretsFlag,
   },
   async run(client, { key }, flags) {
     const { archive: url } = flags;
-    const table = new VersionTable(flags.output === 'json');
+    const table = new VersionTable(flags.output === 'json', flags.showSecrets === true);
     const options = { ...readOptionsOf(flags), withTime: true, withAuthor: true };
     let page = await client.history(key, options);
     for (;;) {
@@ -54,6 +58,7 @@ export const history = clientCommand('history', {
       table.add(versions);
       if (from > 1) note = `the archived history begins at revision ${from}`;
     }
+    table.end();
     if (table.isEmpty)
       throw new KeychainError(
         'KEY_NOT_FOUND',
@@ -108,8 +113,13 @@ class VersionTable {
   readonly #isJson: boolean;
   #byColumns = 'BY'.length;
 
-  constructor(isJson: boolean) {
+  readonly #showSecrets: boolean;
+  /** The value of the last row, if it is an object of Kubernetes. Its fields wait for the version before it. */
+  #object: Uint8Array | undefined;
+
+  constructor(isJson: boolean, showSecrets: boolean) {
     this.#isJson = isJson;
+    this.#showSecrets = showSecrets;
   }
 
   get isEmpty(): boolean {
@@ -122,16 +132,35 @@ class VersionTable {
     if (this.isEmpty && versions.length > 0 && !this.#isJson)
       print(this.#line(['REVISION', 'VERSION', 'TIME', 'BY', 'VALUE']));
     for (const [at, version] of versions.entries()) {
+      this.#printFields(version.deleted ? undefined : version.value);
       print(this.#isJson ? keyVersionJson(version) : this.#row(version, authors[at] ?? ''));
       this.oldest = version.revision;
     }
+  }
+
+  end(): void {
+    this.#printFields(undefined);
+  }
+
+  /** Below the row of an object: how it differs from the version before, or all its fields if there is none. */
+  #printFields(before: Uint8Array | undefined): void {
+    const [value, showSecrets] = [this.#object, this.#showSecrets];
+    this.#object = undefined;
+    if (value === undefined || (before !== undefined && equalBytes(before, value))) return;
+    const lines =
+      before === undefined
+        ? treeOf(kubernetesObject(value, showSecrets)?.lines ?? [])
+        : differenceOf({ present: before, value }, { showSecrets, linesMax: differenceLinesMax });
+    for (const line of lines) print(`    ${escaped(line)}`);
   }
 
   #row({ revision, deleted, version, value, time }: KeyVersion, by: string): string {
     const when = time === undefined ? '-' : new Date(time).toJSON();
     if (deleted) return this.#line([`${revision}`, '', when, by, 'deleted']);
     const columns = Math.max(32, terminalWidth() - 50 - this.#byColumns);
-    return this.#line([`${revision}`, `${version}`, when, by, shown(value, columns)]);
+    const title = kubernetesObject(value, this.#showSecrets)?.title;
+    if (title !== undefined) this.#object = value;
+    return this.#line([`${revision}`, `${version}`, when, by, title ?? shown(value, columns)]);
   }
 
   #line([revision = '', version = '', time = '', by = '', value]: readonly string[]): string {

@@ -47,6 +47,13 @@ const revisionFlag = {
   ...revFlag,
 } as const;
 export const nodeFlag = { '--node <id>': { help: 'Ask this node.' } } as const;
+export const showSecretsFlag = {
+  '--show-secrets': {
+    help: "Show the values of Kubernetes' Secrets, which are hidden otherwise.",
+    variable: false,
+  },
+} as const;
+
 export const localFlag = {
   '--local': { help: 'Accept data that may be old. This works without a quorum.', default: false },
 } as const;

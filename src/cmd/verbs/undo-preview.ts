@@ -10,7 +10,7 @@ import { printPaced } from '../terminal/output.js';
 import type { ClientFlags } from './client-command.js';
 import { summaryOf } from './undo-authors.js';
 
-type Format = Pick<ClientFlags, 'output'>;
+type Format = Pick<ClientFlags, 'output'> & { readonly showSecrets?: boolean | undefined };
 
 /** A preview shows the authors and values of this many keys. */
 const differencesMax = 200;
@@ -40,7 +40,10 @@ export class Preview {
     await printPaced(lineOf(action, key, this.#format));
     if (action === 'skip' || writes > differencesMax + 1) return;
     if (writes > differencesMax) return printDetails(['(--output json has the further values)']);
-    await printDetails([...(last === undefined ? [] : [changeText(last)]), ...differenceOf(step)]);
+    await printDetails([
+      ...(last === undefined ? [] : [changeText(last)]),
+      ...differenceOf(step, this.#format),
+    ]);
   }
 
   /** Lists the keys that `--by` leaves alone. Resolves with the end of the summary. */

@@ -33,6 +33,7 @@ import { ownName } from '../terminal/local-processes.js';
 import { output } from '../terminal/output.js';
 import { type ClientFlags, clientCommand, clientFlags, flagsToReach } from './client-command.js';
 import { archiveOption, openClusterArchive } from './past-changes.js';
+import { showSecretsFlag } from './read-verbs.js';
 import { readAllChanges, readKnownChanges } from './undo-authors.js';
 import { lineOf, Preview } from './undo-preview.js';
 
@@ -74,6 +75,7 @@ const undoFlags = {
     help: 'Read the past state from this archive if the cluster has compacted it.',
   },
   ...archiveReadFlags,
+  ...showSecretsFlag,
 } as const;
 
 type Flags = ClientFlags & FlagsOf<typeof undoFlags>;

@@ -1,3 +1,5 @@
+import { comparedObjects, kubernetesObject, treeOf } from '../../base/kubernetes-object.js';
+import { bytesText } from '../../base/number-text.js';
 import { textIn } from './key-text.js';
 
 /* Values are bytes. Nothing here builds a value from parsed data: a parser rounds numbers and drops duplicate fields. */
@@ -86,15 +88,45 @@ export function hexDump(value: Uint8Array): string {
   return lines.join('\n');
 }
 
+const previewLength = 120;
+
+/** A value in one line: the start of its text, or else what it is. */
+export interface ValuePreview {
+  readonly text: string;
+  readonly isDescription: boolean;
+}
+
+export function valuePreview(value: Uint8Array): ValuePreview {
+  const title = kubernetesObject(value)?.title;
+  const text = title === undefined ? valueText(value) : undefined;
+  // A slice would keep the whole text in memory.
+  if (text) return { text: [...text.slice(0, previewLength)].join(''), isDescription: false };
+  const kind = text === '' ? 'empty' : `binary, ${bytesText(value.byteLength)}`;
+  return { text: title ?? kind, isDescription: true };
+}
+
 /** The texts that a diff shows. */
 export interface Comparable {
   readonly before: string;
   readonly after: string;
-  readonly form: 'text' | 'formatted' | 'hex';
+  readonly form: 'text' | 'formatted' | 'hex' | 'object';
 }
 
 /** JSON is formatted first, unless that would hide the difference. */
-export function comparable(before: Uint8Array, after: Uint8Array): Comparable {
+export function comparable(
+  before: Uint8Array,
+  after: Uint8Array,
+  showsSecrets = false,
+): Comparable {
+  const [older, newer] = comparedObjects([before, after], showsSecrets);
+  if (older !== undefined || newer !== undefined) {
+    const plain = (value: Uint8Array): string => valueText(value) ?? hexDump(value);
+    return {
+      before: older ? treeOf(older).join('\n') : plain(before),
+      after: newer ? treeOf(newer).join('\n') : plain(after),
+      form: 'object',
+    };
+  }
   const [old, now] = [valueText(before), valueText(after)];
   if (old === undefined || now === undefined) {
     return { before: hexDump(before), after: hexDump(after), form: 'hex' };

@@ -1,5 +1,5 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { Refusal, user } from './request.js';
+import { Refusal, readsLocally, user } from './request.js';
 
 export interface Asked<Answer> {
   /** The newest answer, also while the next one is awaited. */
@@ -9,7 +9,7 @@ export interface Asked<Answer> {
 }
 
 /**
- * Sends a request when the component appears, and again after each login.
+ * Sends a request when the component appears, and again after each login, and when the quorum goes or returns.
  * @param of what the request depends on: a change cancels the running request, and sends a new one
  * @param refresh a change repeats the request after the running one, so that a slow request on a busy cluster still finishes
  */
@@ -25,7 +25,7 @@ export function useAsked<Answer>(
   });
   const newest = useRef({ question, refresh });
   newest.current = { question, refresh };
-  const inputs = [...of, user.value];
+  const inputs = [...of, user.value, readsLocally.value];
   const poll = useRef<() => Promise<void>>(undefined);
   useEffect(() => {
     const end = new AbortController();
@@ -72,7 +72,7 @@ export function useAction(): Action {
   return { ...state, run };
 }
 
-function refusalOf(error: unknown): Refusal {
+export function refusalOf(error: unknown): Refusal {
   if (error instanceof Refusal) return error;
   return new Refusal(0, '', error instanceof Error ? error.message : String(error));
 }

@@ -120,5 +120,7 @@ const theme = EditorView.theme({
   '.cm-textfield, .cm-button': { background: 'var(--surface)', borderColor: 'var(--line)' },
   '.cm-deletedChunk': { background: 'var(--bad-tint)', paddingLeft: '12px' },
   '&.cm-merge-b .cm-changedLine': { background: 'var(--tint)' },
+  // The font lacks the marks that CodeMirror puts there.
+  '.cm-collapsedLines:before, .cm-collapsedLines:after': { display: 'none' },
   '.cm-collapsedLines': { background: 'var(--surface)', color: 'var(--soft)' },
 });

@@ -1,5 +1,6 @@
-import type { ComponentChild } from 'preact';
+import { type ComponentChild, Fragment } from 'preact';
 import { ChainView } from './chain-view.js';
+import { ChangesView } from './changes-view.js';
 import { KeysView } from './keys-view.js';
 import { LeasesView } from './leases-view.js';
 import { report, trouble } from './live.js';
@@ -18,7 +19,8 @@ import { WritesView } from './writes-view.js';
 const contents: Readonly<Record<ViewName, () => ComponentChild>> = {
   chain: () => <ChainView />,
   servers: () => <ServersView />,
-  keys: () => <WithLogin view={(readable) => <KeysView readable={readable} />} />,
+  keys: () => <WithLogin mayBeStale view={(readable) => <KeysView readable={readable} />} />,
+  changes: () => <WithLogin mayBeStale view={(readable) => <ChangesView readable={readable} />} />,
   usage: () => <WithLogin view={(readable) => <UsageView readable={readable} />} />,
   top: () => <TopView />,
   writes: () => <WritesView />,
@@ -56,7 +58,7 @@ export function Console() {
       </header>
       <main key={user.value?.name}>
         <h1 class="unseen">{titles[view]}</h1>
-        {contents[view]()}
+        <Fragment key={view}>{contents[view]()}</Fragment>
       </main>
     </>
   );

@@ -1,15 +1,15 @@
 import { useMemo, useState } from 'preact/hooks';
-import { valueText } from '../model/value-text.js';
+import { authorText } from '../../base/author-text.js';
+import { valuePreview } from '../model/value-text.js';
 import { useAsked } from './asked.js';
 import { ErrorNote } from './login.js';
-import { bytesText, numberText } from './numbers.js';
+import { numberText } from './numbers.js';
 import { Time } from './parts.js';
 import { goToKeys, linkTo } from './place.js';
 import { historyOf, type Version } from './stored.js';
-import { Diff } from './value-view.js';
+import { Diff, PreviewText } from './value-view.js';
 
 const pageSize = 12;
-const previewLength = 120;
 
 interface Props {
   readonly name: string;
@@ -50,6 +50,7 @@ export function KeyHistory({ name, at, changed }: Props) {
               >
                 <span class="revision">{numberText(revision)}</span>
                 <Preview version={version} />
+                {version.author && <small>{authorText(version.author)}</small>}
                 <Time at={version.time} />
               </button>
               {before && (
@@ -103,9 +104,8 @@ async function readVersions(
 }
 
 function Preview({ version: { isDeleted, value } }: { readonly version: Version }) {
-  const text = useMemo(() => valueText(value)?.slice(0, previewLength), [value]);
-  const kind = text === '' ? 'empty' : `binary, ${bytesText(value.byteLength)}`;
-  return <span class="preview">{text || <em>{isDeleted ? 'deleted' : kind}</em>}</span>;
+  const preview = useMemo(() => valuePreview(value), [value]);
+  return <PreviewText preview={isDeleted ? undefined : preview} />;
 }
 
 function Comparison({

@@ -7,16 +7,14 @@ import { calmRevision, revision } from './live.js';
 import { NewKey } from './new-key.js';
 import { keysPlace, place } from './place.js';
 import { StateSlider } from './state-slider.js';
-import { historyOf, rangesBelow } from './stored.js';
+import { extentOfHistory, rangesBelow } from './stored.js';
 
 export function KeysView({ readable }: { readonly readable: readonly KeyRange[] }) {
   const { prefix, key, at } = keysPlace();
   const isNew = place.value.fields['new'] === '1';
-  // The history of any readable key says where history begins. No version is older than revision 1, so no value is sent.
-  const someKey = keyText(readable[0]?.from ?? new Uint8Array(0)) || '\\x00';
   const { answer: history } = useAsked(
-    (signal) => historyOf(someKey, { limit: 1, before: 1, signal }),
-    [someKey],
+    (signal) => extentOfHistory(readable, signal),
+    [keyText(readable[0]?.from ?? new Uint8Array(0))],
     calmRevision.value,
   );
   const scope = { prefix, ranges: rangesBelow(prefix, readable) };

@@ -1,29 +1,67 @@
 import type { ComponentChild } from 'preact';
-import { useRef } from 'preact/hooks';
+import { useEffect, useRef } from 'preact/hooks';
 import { type AuthAnswer, type KeyRange, readableRanges } from '../model/rights.js';
 import { useAction, useAsked } from './asked.js';
-import { tick } from './live.js';
+import { report, tick } from './live.js';
 import { Alert, Message } from './parts.js';
-import { ask, type Refusal, setUser } from './request.js';
+import { ask, Refusal, readsLocally, setUser } from './request.js';
+
+interface Props {
+  readonly view: (readable: readonly KeyRange[]) => ComponentChild;
+  /** Without a quorum, the view shows a server's own data. */
+  readonly mayBeStale?: boolean;
+}
 
 /** Shows a view with data, after a login if the cluster needs one. */
-export function WithLogin({
-  view,
-}: {
-  readonly view: (readable: readonly KeyRange[]) => ComponentChild;
-}) {
+export function WithLogin({ view, mayBeStale = false }: Props) {
   const failed = useRef(false);
+  // A healthy cluster is asked only once.
+  const isInDoubt = mayBeStale && (readsLocally.value || report.value?.problems.length !== 0);
   const { answer, error } = useAsked(
-    (signal) => ask<AuthAnswer>('/v1/auth', { signal }),
+    (signal) =>
+      mayBeStale ? askEvenWithoutQuorum(signal) : ask<AuthAnswer>('/v1/auth', { signal }),
     [],
-    failed.current && tick.value,
+    (failed.current || isInDoubt) && tick.value,
+  );
+  useEffect(
+    () => () => {
+      readsLocally.value = false;
+    },
+    [],
   );
   failed.current = error !== undefined;
   if (error?.status === 401)
     return <Login why={error.reason === 'LOGIN_NEEDED' ? '' : error.message} />;
   if (answer === undefined) return error && <Alert text={error.message} />;
   if (answer.enabled && answer.caller === '') return <Login why="" />;
-  return <>{view(readableRanges(answer))}</>;
+  return (
+    <>
+      {readsLocally.value && (
+        <p class="note bad" role="status">
+          <b>This data may be stale.</b> The cluster has no quorum, or this server cannot reach it,
+          so the page shows a server's own store. <a href="#/chain">Chain</a> says what to repair.
+        </p>
+      )}
+      {view(readableRanges(answer))}
+    </>
+  );
+}
+
+/** The strong read of the users also shows whether the cluster has a quorum. A failover takes less than its timeout. */
+async function askEvenWithoutQuorum(signal: AbortSignal): Promise<AuthAnswer> {
+  try {
+    const answer = await ask<AuthAnswer>('/v1/auth', {
+      signal,
+      headers: { 'x-keychaindb-timeout': '2s' },
+    });
+    readsLocally.value = false;
+    return answer;
+  } catch (error) {
+    if (!(error instanceof Refusal) || (error.status !== 503 && error.status !== 504)) throw error;
+    const answer = await ask<AuthAnswer>('/v1/auth?local=true', { signal });
+    readsLocally.value = true;
+    return answer;
+  }
 }
 
 /** An error, or the login that the request needs. */

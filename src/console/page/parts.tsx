@@ -50,6 +50,23 @@ export function Facts({ of }: { readonly of: Readonly<Record<string, ComponentCh
   );
 }
 
+export function Check({
+  label,
+  isOn,
+  set,
+}: {
+  readonly label: string;
+  readonly isOn: boolean;
+  readonly set: (isOn: boolean) => void;
+}) {
+  return (
+    <label class="check hint">
+      <input type="checkbox" checked={isOn} onChange={() => set(!isOn)} />
+      {label}
+    </label>
+  );
+}
+
 interface TableProps {
   readonly columns: readonly string[];
   /** The rows. */

@@ -6,6 +6,7 @@ export const titles = {
   chain: 'Chain',
   servers: 'Servers',
   keys: 'Keys',
+  changes: 'Changes',
   usage: 'Usage',
   top: 'Top',
   writes: 'Writes',

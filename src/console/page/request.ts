@@ -32,6 +32,9 @@ export function setUser(next: User | undefined): void {
   user.value = next;
 }
 
+/** The Keys page sets this while the cluster answers no strong read. Reads of keys then go to a server's own store. */
+export const readsLocally = signal(false);
+
 export interface Sent {
   readonly method?: 'GET' | 'POST' | 'PUT' | 'DELETE';
   readonly body?: unknown;
@@ -45,9 +48,9 @@ const timeoutMs = 8_000;
 async function respond(
   path: string,
   { method = 'GET', body, headers, signal }: Sent,
+  late = AbortSignal.timeout(timeoutMs),
 ): Promise<Response> {
   const token = user.peek()?.token;
-  const late = AbortSignal.timeout(timeoutMs);
   const response = await fetch(path, {
     ...{ method, headers: { ...headers, ...(token && { authorization: `Bearer ${token}` }) } },
     signal: signal === undefined ? late : AbortSignal.any([signal, late]),
@@ -66,13 +69,38 @@ async function respond(
 
 async function refusalIn(response: Response): Promise<Refusal> {
   const { status, statusText } = response;
-  const answer = await response.json().catch(() => undefined);
+  return refusalOf(status, await response.json().catch(() => undefined), statusText);
+}
+
+interface ErrorJson {
+  readonly message?: string;
+  readonly details?: readonly Partial<Pick<Refusal, 'reason' | 'metadata'>>[];
+}
+
+function refusalOf(status: number, answer: ErrorJson | undefined, statusText: string): Refusal {
   const info = answer?.details?.[0];
   return new Refusal(status, info?.reason ?? '', answer?.message ?? statusText, info?.metadata);
 }
 
 export async function ask<Answer>(path: string, sent: Sent = {}): Promise<Answer> {
   return (await respond(path, sent)).json();
+}
+
+/** The lines of an answer that goes on until the signal ends it. A line with an error throws. */
+export async function* askLines<Line>(path: string, signal: AbortSignal): AsyncIterable<Line> {
+  const { body } = await respond(path, {}, signal);
+  const reader = body?.pipeThrough(new TextDecoderStream()).getReader();
+  let begun = '';
+  for (let part = await reader?.read(); part?.done === false; part = await reader?.read()) {
+    const [first = '', ...later] = part.value.split('\n');
+    const lines = [begun + first, ...later];
+    begun = lines.pop() ?? '';
+    for (const line of lines) {
+      const answer = JSON.parse(line);
+      if ('message' in answer) throw refusalOf(500, answer, '');
+      yield answer;
+    }
+  }
 }
 
 /** A query string of the fields that are set. The caller has percent-encoded them. */

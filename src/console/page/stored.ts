@@ -1,9 +1,10 @@
+import type { ShownAuthor } from '../../base/author-text.js';
 import { keyAfter } from '../../base/key-order.js';
 import type { KeyEntry, Target } from '../../copy/undo/undo.js';
 import { endOfPrefix, type KeysPage, levelOf, type Row } from '../model/folders.js';
 import { fromBase64, keyOf, keyText, percentEncoded, toBase64 } from '../model/key-text.js';
 import { type KeyRange, rangesWithin } from '../model/rights.js';
-import { ask, askTraced, query } from './request.js';
+import { ask, askTraced, query, readsLocally } from './request.js';
 
 /* Keys and their values, over the public API. Keys are texts as `key-text.ts` writes them. */
 
@@ -57,8 +58,12 @@ export function rangesBelow(prefix: string, readable: readonly KeyRange[]): read
   return rangesWithin(readable, { from, to: endOfPrefix(from) });
 }
 
-function rangeQuery({ from, to }: KeyRange): { from: string; to: string | undefined } {
+export function rangeQuery({ from, to }: KeyRange): { from: string; to: string | undefined } {
   return { from: percentEncoded(from), to: to && percentEncoded(to) };
+}
+
+function local(): true | undefined {
+  return readsLocally.peek() || undefined;
 }
 
 function readRange(
@@ -73,7 +78,7 @@ function readRange(
   },
   { at, signal }: Wanted,
 ): Promise<RangeJson> {
-  const fields = { ...rangeQuery(range), ...options, revision: at };
+  const fields = { ...rangeQuery(range), ...options, revision: at, local: local() };
   return ask<RangeJson>(`/v1/keys?${query(fields)}`, { signal });
 }
 
@@ -282,6 +287,8 @@ export interface Version extends Stored {
   readonly isDeleted: boolean;
   /** As `timeOf`. */
   readonly time: string | undefined;
+  /** Undefined also for a user without the role root. */
+  readonly author: ShownAuthor | undefined;
 }
 
 export interface History {
@@ -310,21 +317,35 @@ export async function historyOf(
     readonly versions: readonly (ObjectJson & {
       readonly deleted: boolean;
       readonly time?: string;
+      readonly author?: ShownAuthor;
     })[];
     readonly revision: string;
     readonly more: boolean;
     readonly historyFrom: string;
   }
-  const path = `/v1/history/${percentEncoded(keyOf(key))}?${query({ limit, before, withTime: true })}`;
+  const path = `/v1/history/${percentEncoded(keyOf(key))}?${query({ limit, before, withTime: true, withAuthor: true, local: local() })}`;
   const { versions, revision, more, historyFrom } = await ask<HistoryJson>(path, { signal });
   return {
     versions: versions.map((version) => ({
       ...storedOf(version),
       isDeleted: version.deleted,
       time: version.time,
+      author: version.author,
     })),
     ...{ isCut: more, historyFrom: Number(historyFrom), revision: Number(revision) },
   };
+}
+
+/** The oldest and the newest state that are kept. */
+export function extentOfHistory(
+  [range]: readonly KeyRange[],
+  signal: AbortSignal,
+): Promise<Pick<History, 'historyFrom' | 'revision'>> {
+  // The history of any readable key says so. No version is older than revision 1, so no value is sent.
+  const first = keyText(range?.from ?? new Uint8Array(0));
+  // A browser removes `.` and `..` from a path.
+  const someKey = /^\.{0,2}$/.test(first) ? `${first}\\x00` : first;
+  return historyOf(someKey, { limit: 1, before: 1, signal });
 }
 
 export type Outcome =

@@ -1,42 +1,103 @@
 import { useMemo, useRef, useState } from 'preact/hooks';
+import { type KubernetesObject, kubernetesObject, treeOf } from '../../base/kubernetes-object.js';
 import {
   compactJson,
   comparable,
   hexBytesMax,
   hexDump,
   indentedJson,
+  type ValuePreview,
   valueText,
 } from '../model/value-text.js';
 import type { Action } from './asked.js';
 import { Code } from './code.js';
 import { bytesText } from './numbers.js';
+import { Check } from './parts.js';
 
 interface ValueProps {
   readonly value: Uint8Array;
   readonly label?: string;
   /** Absent: the value is read-only. A binary value always is. */
-  readonly onChange?: (value: Uint8Array) => void;
-  readonly onSave?: () => void;
+  readonly onChange?: ((value: Uint8Array) => void) | undefined;
+  readonly onSave?: (() => void) | undefined;
 }
 
 const encoder = new TextEncoder();
 
-/** A value as text, or as a hex dump if it is binary. */
-export function Value({ value, label = 'Value', ...editing }: ValueProps) {
-  const text = useMemo(() => valueText(value), [value]);
-  if (text !== undefined) return <TextValue text={text} label={label} {...editing} />;
+/** A value as an object of Kubernetes, as text, or as a hex dump if it is binary. */
+export function Value({ value, label = 'Value', onChange, onSave }: ValueProps) {
+  const [showsSecrets, setShowsSecrets] = useState(false);
+  const [showsBytes, setShowsBytes] = useState(false);
+  const concealed = useMemo(() => kubernetesObject(value), [value]);
+  const object = useMemo(
+    () => (showsSecrets ? kubernetesObject(value, true) : concealed),
+    [value, showsSecrets],
+  );
+  const isHidden = concealed?.isSecret === true && !showsSecrets;
+  const change = (typed: Uint8Array): void => {
+    // The editor must not close while the user types a Secret.
+    if (kubernetesObject(typed)?.isSecret) setShowsSecrets(true);
+    onChange?.(typed);
+  };
   return (
     <>
-      <Code label={label} text={hexDump(value)} isHex />
+      {object !== undefined && (isHidden || !showsBytes) ? (
+        <ObjectValue object={object} label={label} />
+      ) : (
+        <PlainValue value={value} label={label} onChange={onChange && change} onSave={onSave} />
+      )}
+      {concealed?.isSecret && (
+        <Check label={secretsLabel} isOn={showsSecrets} set={setShowsSecrets} />
+      )}
+      {object !== undefined && !isHidden && (
+        <Check label="Show the bytes" isOn={showsBytes} set={setShowsBytes} />
+      )}
+    </>
+  );
+}
+
+const secretsLabel = 'Show the values of this Secret';
+
+function ObjectValue({
+  object,
+  label,
+}: {
+  readonly object: KubernetesObject;
+  readonly label: string;
+}) {
+  const text = useMemo(() => treeOf(object.lines).join('\n'), [object]);
+  if (object.isEncrypted)
+    return <p class="note">This value is {object.title}. Only the API server can read it.</p>;
+  return (
+    <>
+      <Code label={label} text={text} />
+      <p class="hint">
+        A Kubernetes object. Numbers stand for the fields of its Protobuf message, and empty fields
+        are left out.
+      </p>
+    </>
+  );
+}
+
+function PlainValue({ value, ...props }: ValueProps & { readonly label: string }) {
+  const text = useMemo(() => valueText(value), [value]);
+  if (text !== undefined) return <TextValue text={text} {...props} />;
+  return (
+    <>
+      <Code label={props.label} text={hexDump(value)} isHex />
       <p class="hint">
         A binary value of {bytesText(value.byteLength)}.
-        {String.fromCharCode(...value.subarray(0, 4)) === 'k8s\0' &&
-          ' It is a Kubernetes object in protobuf: kubectl shows it as text.'}
         {value.byteLength > hexBytesMax &&
           ` The first ${bytesText(hexBytesMax)} are shown: download it to see all.`}
       </p>
     </>
   );
+}
+
+/** @param preview undefined: the key was deleted */
+export function PreviewText({ preview }: { readonly preview: ValuePreview | undefined }) {
+  const { text, isDescription } = preview ?? { text: 'deleted', isDescription: true };
+  return <span class="preview">{isDescription ? <em>{text}</em> : text}</span>;
 }
 
 /** What the editor shows for the text of a value. */
@@ -69,17 +130,26 @@ function TextValue({
     <>
       <Code label={label} text={indented ?? text} onChange={onChange && change} onSave={onSave} />
       {layout.current.indented !== undefined && (
-        <label class="check hint">
-          <input type="checkbox" checked={!isRaw} onChange={() => setRaw(!isRaw)} />
-          Show indented; the stored JSON stays on one line
-        </label>
+        <Check
+          label="Show indented; the stored JSON stays on one line"
+          isOn={!isRaw}
+          set={(isOn) => setRaw(!isOn)}
+        />
       )}
     </>
   );
 }
 
 export function Diff({ before, after }: Readonly<Record<'before' | 'after', Uint8Array>>) {
-  const texts = useMemo(() => comparable(before, after), [before, after]);
+  const [showsSecrets, setShowsSecrets] = useState(false);
+  const texts = useMemo(
+    () => comparable(before, after, showsSecrets),
+    [before, after, showsSecrets],
+  );
+  const isSecret = useMemo(
+    () => [before, after].some((value) => kubernetesObject(value)?.isSecret),
+    [before, after],
+  );
   const isEqual = before.length === after.length && before.every((byte, at) => byte === after[at]);
   if (isEqual) return <p class="note">Both values are equal.</p>;
   const isHex = texts.form === 'hex';
@@ -87,6 +157,10 @@ export function Diff({ before, after }: Readonly<Record<'before' | 'after', Uint
     <>
       <Code label="Differences" original={texts.before} text={texts.after} isHex={isHex} />
       {texts.form === 'formatted' && <p class="hint">Both values are shown as formatted JSON.</p>}
+      {texts.form === 'object' && texts.before === texts.after && (
+        <p class="hint">The values differ only in bytes that are not shown here.</p>
+      )}
+      {isSecret && <Check label={secretsLabel} isOn={showsSecrets} set={setShowsSecrets} />}
       {isHex && Math.max(before.length, after.length) > hexBytesMax && (
         <p class="hint">
           The values differ. Only their first {bytesText(hexBytesMax)} are compared here.

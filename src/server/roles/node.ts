@@ -315,6 +315,7 @@ export class NodeRole {
       notice: (text) => {
         if (text !== '') telemetry.log.warn(text);
       },
+      storeBytes: sizeOfStore(this.#host, this.#plan.folder.dir),
       telemetry: {
         meter: this.meter,
         sink: telemetry.traces,
@@ -461,3 +462,25 @@ const followedEvents: readonly ChainEvent['type'][] = [
   'DamageFound',
   'DisputesChanged',
 ];
+
+/** Milliseconds for which the size of a store is not read again: that takes a system call for each file. */
+const storeSizeMs = 5_000;
+
+function sizeOfStore(
+  { clock, directories }: Pick<Host, 'clock' | 'directories'>,
+  dir: string,
+): () => number | undefined {
+  let readAt = Number.NEGATIVE_INFINITY;
+  let bytes: number | undefined;
+  return () => {
+    if (clock.monotonic() - readAt < storeSizeMs) return bytes;
+    readAt = clock.monotonic();
+    try {
+      bytes = directories.storeBytes(dir);
+    } catch {
+      // Without a free file descriptor the size is unknown, and the heartbeat still goes out.
+      bytes = undefined;
+    }
+    return bytes;
+  };
+}

@@ -127,7 +127,7 @@ export class ProxyRole {
     this.#host = host;
     this.#near = near;
     const nearReady$ = here?.node.serving$ ?? plan.nearReady$;
-    this.#clients = clientMeter(host);
+    this.#clients = clientMeter(host, plan.authors);
     this.cluster = verbsOf(coordinators, host);
     this.#peers = new TelemetryPeers(network, () => this.#processes());
 
@@ -398,11 +398,15 @@ function calmer(timing: Timing): Timing {
   return { ...timing, heartbeatMs: 2 * heartbeatMs, detectionMs: detectionMs + heartbeatMs };
 }
 
-function clientMeter({ clock, telemetry: { load, slowMs, log } }: Host): ClientMeter {
+function clientMeter(
+  { clock, telemetry: { load, slowMs, log } }: Host,
+  authors = true,
+): ClientMeter {
   return new ClientMeter({
     load,
     clock,
     slowMs,
+    isAnonymousInSpans: !authors,
     slow: (request, kind) => log.warn(request, `a ${kind} was slow`),
   });
 }

@@ -7,6 +7,12 @@ import { Txn } from '../../../src/api/json/schemas.js';
 import { noBytes } from '../../../src/base/bytes.js';
 import { KeychainError } from '../../../src/base/errors.js';
 import { checked, parseJson } from '../../../src/base/json-input.js';
+import {
+  kubernetesObject,
+  objectLimits,
+  pathsOf,
+  treeOf,
+} from '../../../src/base/kubernetes-object.js';
 import { measure } from '../../../src/base/message-check.js';
 import { BatchReader } from '../../../src/base/message-reader.js';
 import { decodeText } from '../../../src/base/text-file.js';
@@ -45,6 +51,7 @@ export const parsers: Readonly<Record<string, Parser>> = {
   'etcd snapshot': etcdSnapshot,
   'archive object': archiveObject,
   'archive segment': archiveSegment,
+  'Kubernetes object': storedObject,
 };
 
 export interface ParserReport {
@@ -230,4 +237,25 @@ function etcdSnapshot(random: SeededRandom): void {
     // A restore stores each part, and a node reads it again.
     SnapshotPart.decode(SnapshotPart.encode({ part }).finish());
   }
+}
+
+const storedObjects = Object.values<readonly string[]>(
+  JSON.parse(
+    readFileSync(
+      new URL('../../../../test/fixtures/etcd/kubernetes-1.34.json', import.meta.url),
+      'utf8',
+    ),
+  ),
+).flatMap((versions) => versions.map((value) => Buffer.from(value, 'base64')));
+
+/** The decoder has no errors: it shows what it can read, or leaves the value to the hex dump. */
+function storedObject(random: SeededRandom): void {
+  const whole = random.pick(storedObjects);
+  const bytes = damaged(random, whole);
+  const object = kubernetesObject(bytes, random.chance(0.5));
+  if (object === undefined) throw new KeychainError('BAD_REQUEST', 'no object of Kubernetes');
+  assert.ok(object.lines.length <= objectLimits.lines + 1);
+  assert.ok(object.lines.every(({ path }) => path.length > 0 && path.length <= objectLimits.depth));
+  for (const line of [object.title, ...treeOf(object.lines), ...pathsOf(object.lines)])
+    assert.ok(!line.includes('\n') && !line.includes('\x1b'), 'a field cannot forge a line');
 }

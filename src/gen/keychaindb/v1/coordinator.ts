@@ -601,7 +601,11 @@ export interface NodeVitals {
     | NearLimits
     | undefined;
   /** Of the store's tables and blob files. Absent: not known, or the release is before 0.6.0. */
-  readonly fileBytes?: number | undefined;
+  readonly fileBytes?:
+    | number
+    | undefined;
+  /** The size of the store's files, a few seconds ago. Releases before 0.6.0 send none. */
+  readonly storeBytes?: number | undefined;
 }
 
 export interface NearLimits {
@@ -4153,6 +4157,7 @@ function createBaseNodeVitals(): NodeVitals {
     stalledMs: undefined,
     nearLimits: undefined,
     fileBytes: undefined,
+    storeBytes: undefined,
   };
 }
 
@@ -4247,6 +4252,9 @@ export const NodeVitals: MessageFns<NodeVitals> = {
     }
     if (message.fileBytes !== undefined) {
       writer.uint64(680, message.fileBytes);
+    }
+    if (message.storeBytes !== undefined) {
+      writer.uint64(760, message.storeBytes);
     }
     return writer;
   },
@@ -4502,6 +4510,14 @@ export const NodeVitals: MessageFns<NodeVitals> = {
             }
 
             message.fileBytes = reader.uint64Number();
+            continue;
+          }
+          case 95: {
+            if (tag !== 760) {
+              break;
+            }
+
+            message.storeBytes = reader.uint64Number();
             continue;
           }
         }

@@ -1,0 +1,305 @@
+import { useState } from 'preact/hooks';
+import type { EvictionRow } from '../../api/status/report.js';
+import { authorText } from '../../base/author-text.js';
+import {
+  type ChangeRow,
+  folderOf,
+  type Kind,
+  kinds,
+  rowsMax,
+  withEvictions,
+} from '../model/changes.js';
+import type { KeyRange } from '../model/rights.js';
+import { useAsked } from './asked.js';
+import { type Feed, rangesMax, useFeed } from './change-feed.js';
+import { report } from './live.js';
+import { ErrorNote } from './login.js';
+import { countText, numberText } from './numbers.js';
+import { Time } from './parts.js';
+import { linkTo, place } from './place.js';
+import { rangesBelow, read } from './stored.js';
+import { Diff, PreviewText, Value } from './value-view.js';
+
+/** What the address selects. A filter makes the page search further back. */
+function selection() {
+  const { prefix = '', by = '', kind: named = '', until, span } = place.value.fields;
+  const kind = (Object.hasOwn(kinds, named) ? named : '') as Kind;
+  const whole = (text = ''): number | undefined =>
+    /^[1-9]\d{0,14}$/.test(text) ? Number(text) : undefined;
+  const isFiltered = prefix !== '' || by !== '' || kind !== '';
+  return {
+    prefix,
+    by,
+    kind,
+    until: whole(until),
+    span: whole(span) ?? (isFiltered ? 10 : 1) * rowsMax,
+  };
+}
+
+function linkWith(fields: Readonly<Record<string, string | undefined>>): string {
+  return linkTo('changes', { ...place.value.fields, ...fields });
+}
+
+/** The key whose diff is open. */
+interface Opened {
+  readonly revision: number;
+  readonly key: string;
+}
+
+/** The changes of the keys that the user may read, and the evictions, newest first. */
+export function ChangesView({ readable }: { readonly readable: readonly KeyRange[] }) {
+  const selected = selection();
+  const name = JSON.stringify(selected);
+  return (
+    <section class="stack" aria-label="Changes">
+      <Filters />
+      <Changes key={name} ranges={rangesBelow(selected.prefix, readable)} />
+    </section>
+  );
+}
+
+function Filters() {
+  const { prefix, by, kind } = selection();
+  const apply = (form: HTMLFormElement | null): void => {
+    if (form !== null)
+      location.hash = linkWith(Object.fromEntries(new FormData(form)) as Record<string, string>);
+  };
+  const submit = (event: SubmitEvent): void => {
+    event.preventDefault();
+    apply(event.target as HTMLFormElement);
+  };
+  // The fields are not controlled: the page draws itself again while the user types.
+  return (
+    <form class="filters" onSubmit={submit}>
+      <label>
+        Prefix
+        <input key={prefix} name="prefix" defaultValue={prefix} placeholder="All keys" />
+      </label>
+      <label>
+        Author
+        <input key={by} name="by" defaultValue={by} placeholder="User or address" />
+      </label>
+      <label>
+        Kind
+        <select
+          name="kind"
+          value={kind}
+          onChange={({ currentTarget }) => apply(currentTarget.form)}
+        >
+          {Object.entries(kinds).map(([value, title]) => (
+            <option key={value} value={value}>
+              {title}
+            </option>
+          ))}
+        </select>
+      </label>
+      <button type="submit">Filter</button>
+    </form>
+  );
+}
+
+function Changes({ ranges }: { readonly ranges: readonly KeyRange[] }) {
+  const { by, kind, until, span } = selection();
+  const live = useFeed({ ranges, by, kind, until, span });
+  const [paused, setPaused] = useState<Feed>();
+  const [opened, setOpened] = useState<Opened>();
+  const feed = paused ?? live;
+  // New rows would push an open diff off the screen.
+  const open = (next: Opened | undefined): void => {
+    setOpened(next);
+    setPaused(next && until === undefined ? feed : undefined);
+  };
+  const hasEvictions = kind === 'eviction' || (kind === '' && by === '');
+  const items = withEvictions(feed.rows, (hasEvictions && report.value?.evictions) || [], {
+    hasNewer: until !== undefined,
+    hasOlder: feed.isCut || (feed.canGoBack && feed.rows.length > 0),
+  });
+  return (
+    <>
+      <div class="buttons">
+        <small role="status">
+          {until !== undefined ? `Up to revision ${numberText(until)}` : paused ? 'Paused' : 'Live'}
+        </small>
+        {until !== undefined ? (
+          <a href={linkWith({ until: undefined })}>Back to now</a>
+        ) : (
+          <button
+            type="button"
+            class="quiet"
+            onClick={() => (paused ? open(undefined) : setPaused(live))}
+          >
+            {paused ? 'Resume' : 'Pause'}
+          </button>
+        )}
+      </div>
+      <ErrorNote error={live.error} />
+      {ranges.length > rangesMax && (
+        <p class="note">
+          You may read {ranges.length} ranges of keys, and this page follows the first {rangesMax}.
+          Enter a prefix to see another.
+        </p>
+      )}
+      <ol class="changes">
+        {items.map((item) =>
+          'cause' in item ? (
+            <Eviction key={`${item.epoch} ${item.id}`} eviction={item} />
+          ) : (
+            <Change
+              key={item.revision}
+              row={item}
+              opened={opened?.revision === item.revision ? opened.key : undefined}
+              open={open}
+            />
+          ),
+        )}
+      </ol>
+      {kind === 'eviction' ? (
+        <p class="hint">
+          The coordinators remember the evictions of the last hour
+          {items.length === 0 && ', and know of none'}.
+        </p>
+      ) : ranges.length === 0 ? (
+        <p class="hint">You may read no key with this prefix.</p>
+      ) : (
+        <Older feed={feed} />
+      )}
+    </>
+  );
+}
+
+/** Says how far back the list goes, and leads further. */
+function Older({ feed: { rows, isCut, from, canGoBack, error } }: { readonly feed: Feed }) {
+  const { span, by, kind } = selection();
+  if (from === undefined) return error ? null : <p class="hint">Reading…</p>;
+  const oldest = rows.at(-1)?.revision ?? from;
+  if (isCut || (canGoBack && rows.length === rowsMax))
+    return <a href={linkWith({ until: String(oldest - 1) })}>Older changes</a>;
+  return (
+    <p class="hint">
+      {rows.length === 0 ? 'No' : 'No other'} change since revision {numberText(from)} matches.{' '}
+      {rows.length === 0 &&
+        (by !== '' || kind === 'lease') &&
+        'Only the role root sees authors and reasons. '}
+      {canGoBack ? (
+        <a href={linkWith({ span: String(10 * span) })}>Search further back</a>
+      ) : (
+        from > 1 && (
+          <>
+            Earlier revisions are compacted: <code>keychaindb log dump</code> reads them from an
+            archive.
+          </>
+        )
+      )}
+    </p>
+  );
+}
+
+function Eviction({ eviction: { id, at, cause, evidence } }: { readonly eviction: EvictionRow }) {
+  return (
+    <li class="eviction">
+      <Time at={at} />
+      <p>
+        <a href={linkTo('servers', { id })}>{id}</a> was evicted from the chain ({cause}):{' '}
+        {evidence}
+      </p>
+    </li>
+  );
+}
+
+interface ChangeProps {
+  readonly row: ChangeRow;
+  readonly opened: string | undefined;
+  readonly open: (opened: Opened | undefined) => void;
+}
+
+function Change({ row, opened, open }: ChangeProps) {
+  const { revision, time, author, keys, count, scope } = row;
+  const by = author?.user ?? author?.certificate ?? author?.address;
+  const past = { prefix: scope, key: count === 1 ? scope : '', at: String(revision - 1) };
+  return (
+    <li>
+      <span>
+        <Time at={time} />
+      </span>
+      <span class="by">
+        {by === undefined ? (
+          author && authorText(author)
+        ) : (
+          <a href={linkWith({ by })}>{authorText(author)}</a>
+        )}
+      </span>
+      <ul class="changed">
+        {keys.map(({ key, preview }) => (
+          <li key={key}>
+            <button
+              type="button"
+              class="quiet"
+              title="Show the diff"
+              aria-expanded={key === opened}
+              onClick={() => open(key === opened ? undefined : { revision, key })}
+            >
+              {key}
+            </button>
+            <PreviewText preview={preview} />
+          </li>
+        ))}
+        {count > keys.length && (
+          <li>
+            <small>
+              and {countText(count - keys.length, 'more key')}
+              {scope !== '' && ` below ${scope}`}
+            </small>
+          </li>
+        )}
+      </ul>
+      <span class="ways">
+        <small>{numberText(revision)}</small>
+        <a
+          href={linkTo('writes', { trace: String(revision) })}
+          aria-label={`Follow revision ${revision}`}
+        >
+          Follow
+        </a>
+        <a
+          href={linkTo('keys', past)}
+          aria-label={`Undo revision ${revision}`}
+          title="Opens the state before this change, where you can restore it"
+        >
+          Undo…
+        </a>
+      </span>
+      {opened !== undefined && <Difference key={opened} name={opened} revision={revision} />}
+    </li>
+  );
+}
+
+function Difference({ name, revision }: { readonly name: string; readonly revision: number }) {
+  const { answer, error } = useAsked((signal) => {
+    // Revision 0 would mean the newest state.
+    const valueAt = async (at: number) =>
+      at < 1 ? undefined : (await read(name, undefined, { at, signal }))?.value;
+    return Promise.all([valueAt(revision - 1), valueAt(revision)]);
+  }, []);
+  const [before, after] = answer ?? [];
+  const only = before ?? after;
+  return (
+    <div class="editor">
+      <ErrorNote error={error} />
+      {before && after ? (
+        <Diff before={before} after={after} />
+      ) : (
+        only && (
+          <>
+            <p class="hint">
+              {before
+                ? 'The key was deleted. It had this value.'
+                : 'The key was created with this value.'}
+            </p>
+            <Value value={only} />
+          </>
+        )
+      )}
+      <a href={linkTo('keys', { prefix: folderOf(name), key: name })}>All versions of this key</a>
+    </div>
+  );
+}

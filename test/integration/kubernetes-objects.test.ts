@@ -1,0 +1,45 @@
+import t from 'tap';
+import { runCommand } from '../support/commands.js';
+import { storedByKubernetes as stored } from '../support/kubernetes-objects.js';
+import { planLab } from '../support/labs.js';
+
+const lab = await planLab(t, { count: 1 });
+await lab.launch();
+const client = lab.client();
+
+async function run(...words: readonly string[]): Promise<string> {
+  const { stdout, stderr, code } = await runCommand([
+    ...words,
+    '--endpoints',
+    lab.named('s1').grpc,
+  ]);
+  if (code !== 0) throw new Error(stderr);
+  return stdout + stderr;
+}
+
+t.test('history shows what changed in each version, and all fields of the first', async (t) => {
+  for (const version of [0, 1]) await client.put('web', stored('deployments', version));
+  await client.delete('web');
+  const parts = (await run('history', 'web')).split(/^(?=\d)/m);
+  t.match(parts.slice(1), [
+    /deleted\n$/,
+    /Deployment shop\/web\n(.*\n)* {4}- 2.3.2.2.2: nginx:1.27\n {4}\+ 2.3.2.2.2: nginx:1.28\n/,
+    /Deployment shop\/web\n {4}apiVersion: apps\/v1\n(.*\n)* +2: nginx:1.27\n/,
+  ]);
+  t.notMatch(parts[2], 'uid');
+  t.match(await run('history', 'web', '-o', 'json'), stored('deployments', 0).toString('base64'));
+});
+
+t.test('history and undo hide the values of a Secret until they are asked for', async (t) => {
+  const { revision } = await client.put('db', stored('secrets', 0));
+  await client.put('db', stored('secrets', 1));
+  for (const words of [
+    ['history', 'db'],
+    ['undo', '--prefix', 'db', '--to-revision', String(revision)],
+  ]) {
+    const hidden = await run(...words);
+    t.match(hidden, '+ data.password: (hidden, changed)');
+    t.notMatch(hidden, '-password');
+    t.match(await run(...words, '--show-secrets'), 'data.password: first-password');
+  }
+});
