@@ -52,7 +52,7 @@ export class KeyIndex {
   readonly #pages: PageList;
   readonly #replaced: KeyIndexOptions['replaced'];
   /** Pages with a `deletion`. Each write settles one, so that the value cache learns which versions are dead. */
-  readonly #unsettled: Page[] = [];
+  #unsettled: Page[] = [];
   /** For work that calls no visitor meanwhile. */
   readonly #cursor = new Cursor();
   readonly #run = new Run();
@@ -242,6 +242,8 @@ export class KeyIndex {
       pruned = [];
       place = pages.search(lastName, Infinity, lastEntry) + 1;
     }
+    // Without writes, the list would keep the bytes of all pages that were settled here.
+    this.#unsettled = this.#unsettled.filter(({ deletion }) => deletion !== undefined);
     yield pruned;
   }
 
