@@ -30,7 +30,6 @@ function serve(
   const refuse = (reason: Reason, why: string): void =>
     channel.close(why, new KeychainError(reason, why));
   let last: Promise<unknown> = answers.catch((error: unknown) =>
-    // E.g. another version was installed while this process runs.
     refuse('NOT_SERVING', `the descriptions can't be loaded: ${String(error)}`),
   );
   let waiting = 0;

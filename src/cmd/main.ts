@@ -18,10 +18,11 @@ for (const [signal, number] of Object.entries(
 }
 if (['server', 'node'].includes(process.argv[2] ?? ''))
   (await import('./host/heap-limit.js')).fitHeapToMemory();
-// The bundle (tools/release/program.ts) loads in half the time. Mutants change single modules.
-const file =
-  process.env['KEYCHAINDB_BUNDLE'] === 'off' ? './program.js' : '../../program/program.js';
-const { run } = (await import(file)) as typeof import('./program.js');
+const [{ isFrequent }, { load }] = await Promise.all([
+  import('./frequent.js'),
+  import('./load.js'),
+]);
+const { run } = await load(isFrequent(process.argv) ? 'frequent' : 'program');
 await run(process.argv);
 
 export {};

@@ -1,18 +1,11 @@
-import { isUtf8 } from 'node:buffer';
-import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { Command, CommanderError } from 'commander';
-import { KeychainError } from '../base/errors.js';
+import type { Command } from 'commander';
 import { exitCodes } from '../base/exit-codes.js';
-import { withoutSecrets } from '../base/secrets.js';
-import { textFor } from '../base/terminal-text.js';
 import { version } from '../base/version.js';
 import type { CommandSpec } from './flags/command.js';
-import { addCommand, command, examplesText } from './flags/command.js';
+import { command } from './flags/command.js';
 import { completion, shellNames } from './flags/completion.js';
-import { applyConfigFile } from './flags/config-file.js';
 import { acceptEtcdFlags } from './flags/etcd-flags.js';
-import { hintAtEtcdctl } from './flags/etcdctl-hints.js';
 import { wholeNumber } from './flags/parsers.js';
 import {
   coordinatorFlags,
@@ -21,11 +14,10 @@ import {
   proxyFlags,
   serverFlags,
 } from './flags/role-flags.js';
+import { treeOf } from './flags/tree.js';
+import { runTree } from './run.js';
 import { shell } from './shell/shell.js';
 import { print } from './terminal/output.js';
-import { failed, keepDebuggerShut } from './terminal/process.js';
-import { avoidDeadlockAtExit } from './v8/exit.js';
-import { tuneV8 } from './v8/tuning.js';
 import { archive } from './verbs/archive-verbs.js';
 import { auth, role, user } from './verbs/auth-verbs.js';
 import { check } from './verbs/check-perf.js';
@@ -45,52 +37,12 @@ import { logLevel, trace } from './verbs/trace-verbs.js';
 import { undo } from './verbs/undo-verb.js';
 import { append, cas, compact, del, incr, put, txn } from './verbs/write-verbs.js';
 
-/** Parses the arguments and runs a verb; sets the exit code (docs/reference/errors.md). */
-export async function run(argv: readonly string[]): Promise<void> {
-  keepDebuggerShut();
-  avoidDeadlockAtExit();
-  tuneV8('command');
-  dropForeignVariables(process.env);
-  try {
-    refuseForeignBytes(argv);
-    const root = program();
-    await applyConfigFile(root, argv.slice(2));
-    await root.parseAsync([...argv]);
-  } catch (error) {
-    if (error instanceof CommanderError) {
-      process.exitCode = error.exitCode === 0 ? exitCodes.ok : exitCodes.usage;
-    } else {
-      // A process that failed while starting has open timers and stores: don't wait for them.
-      process.exit(failed(error));
-    }
-  }
+export function run(argv: readonly string[]): Promise<void> {
+  return runTree(argv, program);
 }
 
-/**
- * If a Service is called keychaindb-http, Kubernetes sets KEYCHAINDB_HTTP_PORT=tcp://10.0.0.1:7480 in every container. This
- * is no value of a flag.
- */
-function dropForeignVariables(variables: NodeJS.ProcessEnv): void {
-  for (const [name, value = ''] of Object.entries(variables)) {
-    if (name.startsWith('KEYCHAINDB_') && /^(tcp|udp|sctp):\/\//.test(value))
-      delete variables[name];
-  }
-}
-
-/** Node turns bytes that are no UTF-8 into U+FFFD, so two different keys would become one. Linux still has the bytes. */
-function refuseForeignBytes(argv: readonly string[]): void {
-  const [word, original] = [argv.find((each) => each.includes('\ufffd')), '/proc/self/cmdline'];
-  if (word === undefined || !existsSync(original) || isUtf8(readFileSync(original))) return;
-  const message = `the argument ${JSON.stringify(word)} is not UTF-8: set the terminal to UTF-8, or send other bytes as keyBase64 with \`keychaindb txn\``;
-  throw new KeychainError('BAD_REQUEST', message);
-}
-
-/** Commander suggests `put` for the unknown command `audit`. Typing errors seldom change the first letter: drop such suggestions. */
-function withoutWildGuess(text: string): string {
-  return text.replace(
-    /(unknown command '(.)[^']*')\n\(Did you mean (.)[^)]*\)/,
-    (all, error: string, typed: string, guessed: string) => (typed === guessed ? all : error),
-  );
+export async function runWorker(): Promise<void> {
+  await (await import('./run-worker.js')).runWorker();
 }
 
 /* The code of these commands is loaded only if they run, so that the commands of clients start fast. */
@@ -241,25 +193,7 @@ const commands: Readonly<Record<string, readonly CommandSpec[]>> = {
   ],
 };
 
-const examples = ['demo', 'put app/color blue', 'get app/ --prefix', 'status', 'get --help'];
-
 /** A new tree of all commands. */
 export function program(): Command {
-  const root = new Command('keychaindb')
-    .description('A strongly consistent, fault-tolerant key-value store: chain replication (CRAQ).')
-    .version(version(), '-V, --version', 'Print the version.')
-    .helpOption('-h, --help', 'Print this help.')
-    .showSuggestionAfterError()
-    .showHelpAfterError('(--help shows what there is)')
-    .addHelpText('after', examplesText(examples))
-    .configureOutput({
-      outputError: (text, write) =>
-        write(textFor(process.stderr, withoutSecrets(withoutWildGuess(text)))),
-    })
-    .exitOverride();
-  for (const [heading, specs] of Object.entries(commands)) {
-    for (const spec of specs) addCommand(root, spec).helpGroup(heading);
-  }
-  hintAtEtcdctl(root);
-  return root.commandsGroup('Other:').helpCommand('help [command]', 'Print the help of a command.');
+  return treeOf(commands);
 }

@@ -1,4 +1,6 @@
-import { readFile } from 'node:fs/promises';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { promisify } from 'node:util';
+import { gunzip } from 'node:zlib';
 import { KeychainError } from '../base/errors.js';
 import type { HttpMessage } from '../net/http/exchange.js';
 import type { HttpReply, HttpRequest, Route } from '../net/http/route.js';
@@ -46,21 +48,28 @@ const contentTypes: Readonly<Record<string, string>> = {
   woff2: 'font/woff2',
 };
 
-/** Undefined if there is no such file. Files are read anew each time, so the console takes no memory while nobody uses it. */
+let files: ReadonlyMap<string, Uint8Array> | undefined;
+
+/** The files by name, read once. Of a file that is also there as NAME.gz, only that one is kept. Empty: the console is not built. */
+export function holdConsole(): ReadonlyMap<string, Uint8Array> {
+  if (files !== undefined) return files;
+  const names = existsSync(folder) ? readdirSync(folder) : [];
+  const kept = names.filter((name) => !names.includes(`${name}.gz`));
+  files = new Map(kept.map((name) => [name, readFileSync(new URL(name, folder))]));
+  return files;
+}
+
+/** Undefined if there is no such file. */
 async function fileReply(name: string, { headers }: HttpMessage): Promise<HttpReply | undefined> {
   const contentType = contentTypes[name.slice(name.lastIndexOf('.') + 1)];
-  if (contentType === undefined) return undefined;
+  const packed = holdConsole().get(`${name}.gz`);
+  const stored = packed ?? holdConsole().get(name);
+  if (contentType === undefined || stored === undefined) return undefined;
   const takesGzip = /\bgzip\b/.test(String(headers['accept-encoding'] ?? ''));
-  const packed = takesGzip ? await contentOf(`${name}.gz`) : undefined;
-  const body = packed ?? (await contentOf(name));
-  if (body === undefined) return undefined;
-  const encoding = packed === undefined ? undefined : { 'content-encoding': 'gzip' };
+  const body = packed !== undefined && !takesGzip ? await promisify(gunzip)(packed) : stored;
+  const encoding = body === packed ? { 'content-encoding': 'gzip' } : undefined;
   return {
     ...{ status: 200, contentType, body },
     headers: { ...policy, vary: 'accept-encoding', ...encoding },
   };
-}
-
-function contentOf(name: string): Promise<Uint8Array | undefined> {
-  return readFile(new URL(name, folder)).catch(() => undefined);
 }

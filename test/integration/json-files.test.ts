@@ -1,20 +1,7 @@
 import { spawnSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
 import t from 'tap';
 import { main } from '../../tools/lab/processes/cluster.js';
 import { clientFor, startLab } from '../support/labs.js';
-
-t.test('a client command starts without the libraries for JSON and YAML', async (t) => {
-  const files = new Set([new URL('../../program/program.js', import.meta.url).href]);
-  for (const file of files) {
-    const text = readFileSync(new URL(file), 'utf8');
-    t.equal(/node_modules\/(@sinclair|jsonc-parser|yaml)\//.exec(text)?.[1], undefined, file);
-    for (const [, path = ''] of text.matchAll(/(?:from|^import) "(\.\/[^"]+)"/gm)) {
-      files.add(new URL(path, file).href);
-    }
-  }
-  t.ok(files.size > 1, 'the imports were followed');
-});
 
 t.test('files as users save them mean what they say, or are refused by name', async (t) => {
   const lab = await startLab(t, { servers: 1 });

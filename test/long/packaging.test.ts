@@ -115,7 +115,7 @@ t.test(
   async (t) => {
     const { dir, containers } = await network(t, ['s1']);
     const hook = `export async function load(url, context, next) {
-    if (!url.endsWith('/program.js')) return next(url, context);
+    if (!url.endsWith('/load.js')) return next(url, context);
     const source = 'console.log("loading"); await new Promise((end) => setTimeout(end, 60000))';
     return { format: 'module', source, shortCircuit: true };
   }`;

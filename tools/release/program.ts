@@ -1,12 +1,13 @@
 /*
- * Puts the modules of the program and of its packages into a few files: dist/program. A process then starts with half of the CPU.
- * Part of `npm run build`. With KEYCHAINDB_BUNDLE=off the program runs from its modules.
+ * Puts the modules of the program and of its packages into two files in dist/program, each with V8's bytecode for this Node beside it
+ * (src/cmd/load.ts). Part of `npm run build`.
  */
+import { createHash } from 'node:crypto';
 import { readFile, rename, rm, writeFile } from 'node:fs/promises';
-import { isBuiltin } from 'node:module';
 import { join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build, type OnLoadResult, type Plugin } from 'esbuild';
+import { bundles, makeCodeCaches } from './code-cache.js';
 import { noticesOf } from './notices.js';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
@@ -19,49 +20,12 @@ const ownPlaces: Plugin = {
   setup: ({ onLoad }) => {
     onLoad({ filter: /\/dist\/(src|tools)\/.*\.js$/ }, ({ path }) => {
       const from = JSON.stringify(relative(place, path));
-      return replaced(path, 'import.meta.url', `new URL(${from}, import.meta.url).href`);
+      return replaced(path, 'import.meta.url', `new URL(${from}, __url).href`);
     });
-    onLoad(
-      { filter: /\/node_modules\/(grpc-health-check|@grpc\/grpc-js)\/.*\.js$/ },
-      ({ path }) => {
-        const module_ = JSON.stringify(path.replace(/^.*\/node_modules\//, ''));
-        return replaced(path, '__dirname', `require("node:path").dirname(__resolve(${module_}))`);
-      },
-    );
-  },
-};
-
-/**
- * Node names the exports of an older package (CommonJS) when a module imports it. A bundle would have only `default` where the
- * import happens later, in a call.
- */
-const namedExports: Plugin = {
-  name: 'named exports',
-  setup: ({ onResolve, onLoad }) => {
-    const namespace = 'named';
-    onResolve({ filter: /^[^./]/ }, ({ path, kind }) =>
-      kind === 'dynamic-import' && !isBuiltin(path) ? { path, namespace } : undefined,
-    );
-    onLoad({ filter: /.*/, namespace }, async ({ path }) => {
-      const { default: _, ...named } = (await import(path)) as Record<string, unknown>;
-      const from = JSON.stringify(path);
-      const names = Object.keys(named).filter(
-        (name) => !['module.exports', '__esModule'].includes(name),
-      );
-      return { contents: `export { ${names.join(', ')} } from ${from};`, resolveDir: root };
+    onLoad({ filter: /\/node_modules\/@grpc\/grpc-js\/.*\.js$/ }, ({ path }) => {
+      const module_ = JSON.stringify(path.replace(/^.*\/node_modules\//, ''));
+      return replaced(path, '__dirname', `require("node:path").dirname(__resolve(${module_}))`);
     });
-  },
-};
-
-/** An import of `node:http` reads all its exports, and `WebSocket` loads a whole HTTP client. `require` reads none. */
-const requiredHttp: Plugin = {
-  name: 'required http',
-  setup: ({ onResolve, onLoad }) => {
-    const namespace = 'required';
-    onResolve({ filter: /^node:http$/ }, ({ path, kind }) =>
-      kind === 'import-statement' ? { path, namespace } : undefined,
-    );
-    onLoad({ filter: /.*/, namespace }, () => ({ contents: 'module.exports = require("http");' }));
   },
 };
 
@@ -69,20 +33,26 @@ async function replaced(path: string, old: string, by: string): Promise<OnLoadRe
   return { contents: (await readFile(path, 'utf8')).replaceAll(old, by), loader: 'js' };
 }
 
+/** Stands for the hash of the file, which has the same length, so that the source map stays right. */
+const noHash = '0'.repeat(16);
+
 await rm(made, { recursive: true, force: true });
 const { metafile } = await build({
   absWorkingDir: root,
   metafile: true,
-  entryPoints: [join(root, 'dist/src/cmd/program.js')],
+  entryPoints: bundles.map((name) => join(root, `dist/src/cmd/${name}.js`)),
   outdir: made,
+  outExtension: { '.js': '.cjs' },
   bundle: true,
-  splitting: true,
-  // Node reads the maps only with --enable-source-maps. The plugins keep each line where it is.
+  // Node reads the map only with --enable-source-maps. The plugin keeps each line where it is.
   sourcemap: true,
   sourcesContent: false,
   platform: 'node',
-  format: 'esm',
+  format: 'cjs',
   target: 'node20',
+  supported: { 'dynamic-import': false },
+  // Every process holds the text, and NOTICES.md has the licences.
+  legalComments: 'none',
   // Native code, a package that starts files of its own as threads, and a large one that few processes load.
   external: [
     'rocksdb',
@@ -101,12 +71,23 @@ const { metafile } = await build({
   },
   banner: {
     // The global Buffer is a getter, which V8 calls at each use.
-    js: "import{Buffer}from'node:buffer';import{createRequire as __requireOf}from'node:module';const require=__requireOf(import.meta.url);const __resolve=require.resolve;",
+    js: `// ${noHash}\n'use strict';const{Buffer}=require('node:buffer'),__url=require('node:url').pathToFileURL(__filename),__resolve=require.resolve;`,
   },
-  plugins: [ownPlaces, namedExports, requiredHttp],
+  plugins: [ownPlaces],
   logLevel: 'warning',
 });
+// Such characters are left only in comments and regular expressions. One of them would double the memory of the whole text.
+const escaped = (character: string): string =>
+  `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
+for (const file of bundles.map((name) => join(made, `${name}.cjs`))) {
+  const text = (await readFile(file, 'utf8')).replace(/[\u0080-\uffff]/g, escaped);
+  await writeFile(
+    file,
+    text.replace(noHash, createHash('sha256').update(text).digest('hex').slice(0, noHash.length)),
+  );
+}
 const notices = noticesOf(Object.keys(metafile.inputs));
 await writeFile(join(made, 'NOTICES.md'), `# Packages in these files\n\n${notices}`);
+makeCodeCaches(process.execPath, root, made);
 await rm(place, { recursive: true, force: true });
 await rename(made, place);

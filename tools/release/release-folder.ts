@@ -13,6 +13,7 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { makeCodeCaches } from './code-cache.js';
 import { noticesOf } from './notices.js';
 
 export const root = fileURLToPath(new URL('../../..', import.meta.url));
@@ -52,6 +53,9 @@ export function buildFolder(folder: string, arch: Architecture): void {
     copyFileSync(join(root, file), join(folder, file));
   }
   unpackNode(join(folder, 'runtime'), arch);
+  // The checkout may have been built with another Node. One for another processor can't run here.
+  if (process.platform === 'linux' && process.arch === arch)
+    makeCodeCaches(join(folder, 'runtime/node'), folder);
   const notices = [
     '# Software in this release\n',
     `## Node.js ${nodeVersion}\n\n${readFileSync(join(folder, 'runtime/LICENSE'), 'utf8')}`,
@@ -79,7 +83,7 @@ function ownFiles(): readonly string[] {
   return ['keychaindb', ...files.map(({ path }) => path).filter((path) => !path.endsWith('.d.ts'))];
 }
 
-/** Workers and the client load modules and not the bundle, so a release has every production dependency. */
+/** The client loads modules and not a bundle, so a release has every production dependency. */
 function packageFiles(arch: Architecture): readonly string[] {
   const { packages } = JSON.parse(read('package-lock.json')) as {
     packages: Record<string, { dev?: boolean; cpu?: readonly string[] }>;

@@ -34,6 +34,7 @@ import { ConnectionLimit } from './connection-limit.js';
 import { directories } from './directories.js';
 import { type ExtraListenFlags, listenForClients } from './extra-addresses.js';
 import { untilOwnAddress } from './own-address.js';
+import { holdOwnFiles } from './own-files.js';
 import { healthMetrics, processHealth } from './process-health.js';
 import { startTls } from './process-tls.js';
 
@@ -55,6 +56,7 @@ export interface HostOptions {
 export function realHost(options: HostOptions): ProcessHost & { readonly network: SocketNetwork } {
   tuneV8('server');
   const { role, flags, protocol = protocolVersion } = options;
+  holdOwnFiles(role);
   const telemetry = startTelemetry(options);
   const { log, metrics } = telemetry;
   const tls = startTls(flags, telemetry);

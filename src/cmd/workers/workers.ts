@@ -3,6 +3,7 @@ import { fileURLToPath } from 'node:url';
 import { type Cancel, systemClock } from '../../base/clock.js';
 import { exitCodes } from '../../base/exit-codes.js';
 import { say } from '../../base/terminal-text.js';
+import { installedVersion, version } from '../../base/version.js';
 import type { HealthCheck } from '../../net/http/health.js';
 import type { NodePlace } from '../../proxy/routing/state.js';
 import type { Addresses, ProcessTelemetry } from '../../server/host.js';
@@ -322,8 +323,33 @@ export class Workers {
     this.#log.error({ worker: index, pause_ms: pauseMs }, text);
     this.#restarts.set(
       index,
-      systemClock.after(pauseMs, () => this.#fork(index, deaths + 1)),
+      systemClock.after(pauseMs, () => this.#forkAgain(index, deaths + 1)),
     );
+  }
+
+  /** A worker runs the files on the disk. Those of another version may misread the plan of this process. */
+  #forkAgain(index: number, deaths: number): void {
+    const other = otherVersionInstalled();
+    if (other === undefined) {
+      this.#fork(index, deaths);
+      return;
+    }
+    const text = `worker ${index} is not started again: version ${other} is installed, and this process runs ${version()}. Restart it`;
+    this.#log.error({ worker: index }, text);
+    if (this.#running.size > 0) return;
+    // Nobody serves the clients, so the supervisor should start the new version.
+    this.#exitCode = exitCodes.failed;
+    process.kill(process.pid, 'SIGTERM');
+  }
+}
+
+/** Undefined also in the middle of an upgrade: the worker then fails to start, and is tried again. */
+function otherVersionInstalled(): string | undefined {
+  try {
+    const installed = installedVersion();
+    return installed === version() ? undefined : installed;
+  } catch {
+    return undefined;
   }
 }
 

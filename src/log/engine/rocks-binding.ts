@@ -37,11 +37,23 @@ export function bindingOfNewStores(): Binding {
   return rocksdb() ?? leveldb();
 }
 
+/** Loads the code for a store that this process may make later, if the machine has any. */
+export function holdBindings(): void {
+  try {
+    bindingOfNewStores();
+  } catch {
+    // Opening a store reports this.
+  }
+}
+
+let hasNoRocksdb = false;
+
 function rocksdb(): Binding | undefined {
   try {
-    return require('rocksdb');
+    return hasNoRocksdb ? undefined : require('rocksdb');
   } catch (error) {
-    if ((error as Error).message.startsWith('No native build')) return undefined;
+    hasNoRocksdb = (error as Error).message.startsWith('No native build');
+    if (hasNoRocksdb) return undefined;
     throw error;
   }
 }

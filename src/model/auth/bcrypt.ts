@@ -1,4 +1,5 @@
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { Worker } from 'node:worker_threads';
 import type { PasswordSalt } from '../../gen/keychaindb/v1/auth.js';
@@ -8,13 +9,22 @@ import { keyInBcrypt, keyOf } from './password.js';
 
 const threadCode = `
   const { parentPort, workerData } = require('node:worker_threads');
-  const { hashSync } = require(workerData);
+  const library = {};
+  new Function('exports', 'require', 'module', workerData)(library, require);
+  const { hashSync } = library;
   parentPort.on('message', ([password, salt]) => parentPort.postMessage(hashSync(password, salt)));
 `;
 
+let source: string | undefined;
 let thread: Worker | undefined;
 /** Hashes run one after the other. The throttle of logins bounds how many wait. */
 let last: Promise<unknown> = Promise.resolve();
+
+/** The text of the library, which is read only once. */
+export function holdBcrypt(): string {
+  source ??= readFileSync(createRequire(import.meta.url).resolve('bcryptjs'), 'utf8');
+  return source;
+}
 
 /** The key that proves a password, for either kind of salt. */
 export function loginKeyOf(password: string, salt: PasswordSalt): Promise<Uint8Array> {
@@ -35,7 +45,7 @@ async function hashInThread(password: string, salt: string): Promise<string> {
   thread ??= new Worker(threadCode, {
     eval: true,
     execArgv: [],
-    workerData: createRequire(import.meta.url).resolve('bcryptjs'),
+    workerData: holdBcrypt(),
   });
   thread.ref();
   thread.postMessage([password, salt]);
