@@ -604,7 +604,7 @@ export interface NodeVitals {
   readonly fileBytes?:
     | number
     | undefined;
-  /** The size of the store's files, a few seconds ago. Releases before 0.6.0 send none. */
+  /** Of all files of the store, a few seconds ago: unlike file_bytes, also of its write-ahead log. Releases before 0.6.0 send none. */
   readonly storeBytes?: number | undefined;
 }
 
