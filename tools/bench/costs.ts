@@ -113,10 +113,14 @@ async function tracing(settings: Settings): Promise<void> {
   if (exports === 0) throw new Error('the collector got no spans, so these figures say nothing');
 }
 
+/** Both clusters are loaded at once: the difference is smaller than the changes of a machine's speed. */
 async function authors(settings: Settings): Promise<void> {
   const clusters = await filledPair([{}, { flags: ['--authors=false'] }], settings);
   for (const load of ['put:16', 'put:128']) {
-    const rounds = await roundsOf(clusters, load, keysOf(settings), settings);
+    const rounds = await roundsOf(clusters, load, keysOf(settings), {
+      ...settings,
+      together: true,
+    });
     print(`${load} with authors, /s`, 'no authors', compare(rounds, 'perSecond'), '≥ 0.97');
     print('CPU of each, µs', 'no authors', compare(rounds, 'cpuMicros'), '≤ 1.03');
   }
