@@ -143,3 +143,22 @@ t.test(`only root sees authors, in history and in watches (seed ${seed})`, async
   t.same(await shownTo(root), Array(2).fill('time root desk'));
   t.same(await shownTo(ann), Array(2).fill('time undefined undefined'));
 });
+
+t.test(`a write that goes round a cut names its client, and the way (seed ${seed})`, async (t) => {
+  const world = new Script(seed);
+  await world.begin();
+  const relayed = (): Author | undefined =>
+    world.ghost.committed
+      .map(({ author = noBytes }) => Author.decode(author))
+      .find(({ via }) => via?.includes(','));
+  // An eviction may end the need for a relay. The cluster's own checker compares each write with its true client.
+  for (let round = 0; round < 20 && relayed() === undefined; round += 1) {
+    world.network.healAll();
+    await world.until('all serve', () => Core.all(world).isWhole);
+    const [head = '', , tail = ''] = world.ghost.decided?.members.map(({ id }) => id) ?? [];
+    world.network.cut(head, tail);
+    world.network.cut(tail, head);
+    await world.pass(8_000);
+  }
+  t.match(relayed(), { address: /\w/, via: /^s\d, s\d$/ });
+});
