@@ -94,14 +94,6 @@ async function renew(
 }
 
 const secondDay: Steps = {
-  async 'a volume and its pod are deleted'(t, { store }) {
-    await store.shell('kubectl delete pvc/data-keychaindb-0 pod/keychaindb-0');
-    t.ok((await store.settled(3)).coordinators.some(({ id }) => id === 'keychaindb-0-2'));
-  },
-
-  'an upgrade renews the certificates without a restart': (t, places) =>
-    renew(t, places, '.store.svc', () => places.store.upgrade('--set tls.days=800')),
-
   async 'a rolling restart logs no warning'(t, { store }) {
     const before = store.started.length;
     await store.shell('kubectl rollout restart statefulset keychaindb');
@@ -109,6 +101,14 @@ const secondDay: Steps = {
     t.equal(store.started.length, before + 3);
     t.same(warningsIn(store, before), []);
   },
+
+  async 'a volume and its pod are deleted'(t, { store }) {
+    await store.shell('kubectl delete pvc/data-keychaindb-0 pod/keychaindb-0');
+    t.ok((await store.settled(3)).coordinators.some(({ id }) => id === 'keychaindb-0-2'));
+  },
+
+  'an upgrade renews the certificates without a restart': (t, places) =>
+    renew(t, places, '.store.svc', () => places.store.upgrade('--set tls.days=800')),
 
   async 'members and replicas are added without a restart'(t, { store, shop }) {
     const before = store.started.length;

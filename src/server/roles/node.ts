@@ -363,7 +363,8 @@ export class NodeRole {
     }
     if (event.type === 'ReplicaCaughtUp' || (event.type === 'Activated' && this.isServing))
       void this.#syncCommits();
-    if (event.type === 'ReplicaFellBehind')
+    // A full member stops following when it joins.
+    if (event.type === 'ReplicaFellBehind' && this.#current && isSpare(this.#current.state))
       log.warn('this replica is behind: members answer its reads');
     if (event.type === 'Activated') {
       const { epoch, position, role } = placeIn(event.view, self);
