@@ -29,25 +29,31 @@ export interface Finding {
   readonly operation?: RevisionOperation;
 }
 
+/** Was the record damaged that this entry wrote for this key? */
+type IsDamaged = (key: string, index: number) => boolean;
+
 /**
  * Compares every answer with the state at its revision. The answers name their revisions, so the order of all writes is known, and no
  * search is needed. The log is the witness of writes with an unknown outcome; it begins with the first entry of the chain.
  * @param prefix of the keys that no other client changes
+ * @param isDamaged a put over such a version may begin again with version 1
  */
 export function checkRevisions(
   operations: readonly RevisionOperation[],
   log: readonly LogEntry[],
   prefix = '',
+  isDamaged: IsDamaged = () => false,
 ): readonly Finding[] {
-  return new RevisionChecker(operations, log, prefix).findings;
+  return new RevisionChecker(operations, log, prefix, isDamaged).findings;
 }
 
 /** Throws the first finding, for callers that stop at it. */
 export function assertRevisions(
   operations: readonly RevisionOperation[],
   log: readonly LogEntry[],
+  isDamaged?: IsDamaged,
 ): void {
-  const [first] = checkRevisions(operations, log);
+  const [first] = checkRevisions(operations, log, '', isDamaged);
   if (first === undefined) return;
   const { rule, message, operation } = first;
   throw new CheckFailure(rule, `${message} ${JSON.stringify(operation ?? {})}`);
@@ -56,6 +62,7 @@ export function assertRevisions(
 class RevisionChecker {
   readonly findings: Finding[] = [];
   readonly #states: States;
+  readonly #isDamaged: IsDamaged;
   /** The entry of each request id. */
   readonly #requests = new Map<string, LogEntry>();
   /** The write that made each revision. */
@@ -63,7 +70,13 @@ class RevisionChecker {
   /** Revisions of unanswered writes, from the log. */
   readonly #found = new Map<WriteOperation, number>();
 
-  constructor(operations: readonly RevisionOperation[], log: readonly LogEntry[], prefix: string) {
+  constructor(
+    operations: readonly RevisionOperation[],
+    log: readonly LogEntry[],
+    prefix: string,
+    isDamaged: IsDamaged,
+  ) {
+    this.#isDamaged = isDamaged;
     this.#states = new States(log);
     this.#checkLog(log);
     const writes = operations.filter((operation) => operation.verb === 'write');
@@ -137,10 +150,19 @@ class RevisionChecker {
     if (entry === undefined) return undefined;
     const { request } = entry;
     if (request !== undefined && write.requests?.includes(request) === false) return undefined;
-    const ran = this.#run(write, revision - 1, revision);
+    const ran = this.#run(write, revision - 1, revision, this.#begunAgain(entry, revision));
     return ran !== undefined && ran.changes.size > 0 && this.#isMade(ran, revision)
       ? ran
       : undefined;
+  }
+
+  /** The keys that an entry begins again, because their last record was damaged. */
+  #begunAgain({ writes }: LogEntry, revision: number): readonly string[] {
+    return writes.flatMap(({ key, isFirst }) => {
+      const before = this.#states.objectAt(key, revision - 1);
+      const entry = before && this.#states.changes.get(before.revision);
+      return isFirst && entry !== undefined && this.#isDamaged(key, entry.index) ? key : [];
+    });
   }
 
   /** Do these changes, and no others, lead to the state at the revision? */
@@ -156,9 +178,18 @@ class RevisionChecker {
     );
   }
 
-  #run({ transaction }: WriteOperation, before: number, revision: number): Ran | undefined {
+  #run(
+    { transaction }: WriteOperation,
+    before: number,
+    revision: number,
+    begunAgain: readonly string[] = [],
+  ): Ran | undefined {
     return runTransaction(transaction, revision, {
-      objectAt: (key) => this.#states.objectAt(key, before),
+      objectAt: (key) => {
+        const object = this.#states.objectAt(key, before);
+        const isLost = object !== undefined && begunAgain.includes(key);
+        return isLost ? { ...object, createRevision: revision, version: 0 } : object;
+      },
       range: (range) => this.#states.range(range, before),
     });
   }

@@ -286,7 +286,10 @@ export class Recorder {
         entry,
       });
     }
-    assertRevisions(this.operations, ghost.log());
+    const rotten = this.#cluster.of('node').flatMap(({ rottenRecords = [] }) => rottenRecords);
+    const isRotten = (key: string, index: number): boolean =>
+      rotten.some((name) => name.endsWith(`/${index}/${key}`));
+    assertRevisions(this.operations, ghost.log(), isRotten);
   }
 }
 
