@@ -103,8 +103,8 @@ export const log: readonly Mutant[] = [
     'the cache moves the place of a value, and not its bytes',
     'R14',
     'chain/store/value-cache.ts',
-    'if (to !== from) bytes',
-    'if (to > from) bytes',
+    'copyWithin(to, from, end)',
+    'copyWithin(to, from, from + headBytes)',
   ),
   one(
     'a write is decided on a loaded value that a commit has replaced',
