@@ -334,6 +334,7 @@ t.test('every service has a table, unless certificates alone decide on its calls
   }
   t.same(others.sort(), [
     'ChainService',
+    'HealthService',
     'RaftService',
     'ServerReflectionService',
     'ServerService',

@@ -46,14 +46,15 @@ class Chain {
     return place;
   }
 
-  async until(isSo: () => boolean): Promise<void> {
+  async until(isSo: () => boolean, atEachStep?: () => void): Promise<void> {
     const deadline = this.cluster.schedule.now + 120_000;
     while (!isSo()) {
       if (this.cluster.failure !== undefined) throw this.cluster.failure;
       if (this.cluster.schedule.now > deadline) throw new Error('it never came to be');
-      await this.cluster.schedule.runUntil(this.cluster.schedule.now + 5, () =>
-        this.cluster.ghost.check(),
-      );
+      await this.cluster.schedule.runUntil(this.cluster.schedule.now + 5, () => {
+        this.cluster.ghost.check();
+        atEachStep?.();
+      });
     }
   }
 
@@ -160,17 +161,18 @@ class Chain {
   ): Promise<void> {
     let node: NodeHandle | undefined;
     let isThere = false;
-    await this.until(() => {
-      if (place.node !== node) {
-        node = place.node;
-        node?.events$.subscribe((event) => {
-          if (isThere || event.type !== type) return;
-          isThere = true;
-          then();
-        });
-      }
-      return isThere;
-    });
+    // A new incarnation may emit the event within a few milliseconds.
+    const follow = (): void => {
+      if (place.node === node) return;
+      node = place.node;
+      node?.events$.subscribe((event) => {
+        if (isThere || event.type !== type) return;
+        isThere = true;
+        then();
+      });
+    };
+    follow();
+    await this.until(() => isThere, follow);
   }
 }
 
