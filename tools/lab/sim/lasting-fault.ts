@@ -13,6 +13,8 @@ const settleMs = 15_000;
 const measuredMs = 10_000;
 const requestMs = 1_000;
 const paceMs = 200;
+/** The client of these requests. */
+const prober = { address: 'prober', user: undefined };
 
 /** Resolves when the fault has lasted and been checked. It goes on until the network is healed. */
 export async function endure(
@@ -69,12 +71,16 @@ export async function requestTimes(
     const [sentAt, at] = [schedule.now, times.push(Number.POSITIVE_INFINITY) - 1];
     const answered = (): void => void times.splice(at, 1, schedule.now - sentAt);
     const call = { timeoutMs: 2 * requestMs, headers: {} };
-    process?.run(() => void clients?.run(path, request, call).then(answered, () => undefined));
+    process?.run(
+      () => void clients?.run(path, request, call, prober.address).then(answered, () => undefined),
+    );
   };
   const key = Buffer.from('~probe');
   for (let sentMs = 0; sentMs < forMs; sentMs += paceMs) {
     for (const id of ids) {
-      ask(id, KVService.put.path, { key, value: Buffer.alloc(valueBytes, id) });
+      const value = Buffer.alloc(valueBytes, id);
+      cluster.authors.sendsWithoutId(prober, value.toString());
+      ask(id, KVService.put.path, { key, value });
       ask(id, KVService.get.path, { key, node: '' });
     }
     await cluster.pass(paceMs);
