@@ -25,9 +25,9 @@ export class AuthorWitness {
   }
 
   /** @param value that only this client puts */
-  sendsWithoutId(client: TrueClient, value: string): void {
+  sendsWithoutId(client: TrueClient, value?: string): void {
     this.#withoutIds.add(client.address);
-    this.#byValue.set(value, client);
+    if (value !== undefined) this.#byValue.set(value, client);
   }
 
   check(ghost: Ghost): void {

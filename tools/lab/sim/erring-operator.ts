@@ -50,6 +50,7 @@ export class ErringOperator {
     this.#cluster = cluster;
     this.quorum = new LostQuorum(cluster, clients);
     this.#process = new SimProcess('operator', cluster.schedule, cluster.random.fork(), 0);
+    cluster.authors.sendsWithoutId({ address: this.#process.name, user: undefined });
   }
 
   async commit(error: OperatorError): Promise<void> {
