@@ -208,12 +208,13 @@ const lengthMost = 64;
  * R32: is the chain at its length, and spread over as many zones as its spares allow?
  * @param waiting the live spares outside the chain
  */
-function isSettled({ members, length }: View, waiting: readonly Member[]): boolean {
+function isSettled({ members, length, minCopies = 1 }: View, waiting: readonly Member[]): boolean {
   if (members.length === 0) return false;
   if (length === 0) return true;
   if (members.length < length) return waiting.length === 0;
   const inside = members.filter(({ spare }) => spare);
-  if (members.length > length) return inside.length === 0;
+  // C5: a spare stays if the minimum of copies needs it.
+  if (members.length > length) return inside.length === 0 || members.length <= minCopies;
   const zonesOf = (chain: readonly Member[]): number =>
     new Set(chain.flatMap(({ zone }) => zone ?? [])).size;
   const isBetter = (spare: Member): boolean =>
