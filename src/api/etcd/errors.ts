@@ -150,6 +150,12 @@ export function endOfResumable(thrown: unknown): EtcdError {
   return resumedAfter(isOwn ? { message: `etcdserver: ${thrown.message}` } : error);
 }
 
+/** Ends a stream that clients resume. A final error goes on as it came, because the HTTP gateway needs its reason. */
+export function failResumable(channel: Pick<Channel<never>, 'close'>, thrown: unknown): void {
+  const end = endOfResumable(thrown);
+  failStream(channel, finalCodes.includes(end.code) ? thrown : end);
+}
+
 /** The same text, with the code after which clients try again. */
 export function resumedAfter({ message }: Pick<Error, 'message'>): EtcdError {
   return new EtcdError(status.UNAVAILABLE, message);

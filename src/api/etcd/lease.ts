@@ -10,7 +10,7 @@ import {
 import { ttlSecondsMax } from '../../model/operations/lease.js';
 import type { Acceptor } from '../../rpc/streams/channel.js';
 import { type EtcdCall, type Translation, translation } from './call.js';
-import { endOfResumable, etcdError, failStream, reasonOf } from './errors.js';
+import { etcdError, failResumable, reasonOf } from './errors.js';
 import { etcdLease, ownLease } from './keys.js';
 import { newestRevision } from './revision.js';
 import { inBatches } from './streams.js';
@@ -118,7 +118,7 @@ export function acceptKeepAlives(
           if (reasonOf(thrown) === 'OVERLOADED') continue;
           timeouts += 1;
           const isBusy = isUnanswered(thrown) && !call.isStalled;
-          if (!isBusy || timeouts > timeoutsMax) failStream(channel, endOfResumable(thrown));
+          if (!isBusy || timeouts > timeoutsMax) failResumable(channel, thrown);
         }
       }
       return undefined;

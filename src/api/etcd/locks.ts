@@ -27,7 +27,7 @@ import { type WatchedChanges, watchedChanges } from '../../rpc/retry/watched-cha
 import type { Watching } from '../../rpc/retry/watches.js';
 import type { Acceptor } from '../../rpc/streams/channel.js';
 import { type EtcdCall, type Translation, translation } from './call.js';
-import { EtcdError, endOfResumable, failStream, reasonOf, toEtcdError } from './errors.js';
+import { EtcdError, failResumable, reasonOf, toEtcdError } from './errors.js';
 import { checkKey, etcdLease, keyValueOf, ownLease, plainPage } from './keys.js';
 import { grantLease } from './lease.js';
 
@@ -123,8 +123,7 @@ export function acceptObservers(
       }
     };
     return {
-      message: (request) =>
-        void show(request).catch((thrown) => failStream(channel, endOfResumable(thrown))),
+      message: (request) => void show(request).catch((thrown) => failResumable(channel, thrown)),
       finished: () => undefined,
       closed: () => ending.abort(),
     };

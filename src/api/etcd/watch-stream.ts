@@ -11,7 +11,7 @@ import type { ClientWatches } from '../../rpc/retry/watches.js';
 import type { Acceptor, Channel, ChannelHandler } from '../../rpc/streams/channel.js';
 import type { EtcdCall } from './call.js';
 import type { PreviousValues } from './deferred-events.js';
-import { endOfResumable, etcdError, failStream, isAboutUser, refusalText } from './errors.js';
+import { etcdError, failResumable, isAboutUser, refusalText } from './errors.js';
 import { type AskedKeys, isEmptyRange, isOneKey, rangeOf } from './keys.js';
 import { lacksLeader, newestRevision } from './revision.js';
 import { StreamProgress } from './stream-progress.js';
@@ -134,7 +134,7 @@ class WatchStream implements ChannelHandler<WatchRequest> {
 
   /** The client goes on at another server. */
   #end(thrown: unknown): void {
-    failStream(this.#channel, endOfResumable(thrown));
+    failResumable(this.#channel, thrown);
   }
 
   #create(request: WatchCreateRequest, call: EtcdCall, refusal: string | undefined): void {
