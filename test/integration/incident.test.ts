@@ -15,6 +15,18 @@ const lab = await startLab(t, { servers: 1, hasArchive: true });
 const { grpc: address } = lab.named('server-1');
 const archive = join(lab.dir, 'archive');
 const open = lab.client();
+
+/** The archive has nothing from before its first snapshot. */
+const untilArchived = (client: typeof open, revision: number) =>
+  until(
+    `the archive has revision ${revision}`,
+    async () =>
+      (await client.chainStatus()).nodes.some(
+        ({ vitals }) => vitals?.archive?.shipping?.revision === revision,
+      ),
+    60_000,
+  );
+await untilArchived(open, 1);
 await open.auth.addRole('app');
 await open.auth.grantPermission('app', 'both', { prefix: 'app/' });
 for (const user of ['ann', 'bob']) {
@@ -65,14 +77,7 @@ await ann.put('app/limit', '20');
 await admin.put('app/leader', 'pod-1', { ttlSeconds: 1 });
 await until('the lease expires', async () => (await admin.get('app/leader')) === undefined, 60_000);
 await admin.compact(11);
-await until(
-  'the archive has it all',
-  async () =>
-    (await admin.chainStatus()).nodes.some(
-      ({ vitals }) => vitals?.archive?.shipping?.revision === 11,
-    ),
-  60_000,
-);
+await untilArchived(admin, 11);
 
 writeFileSync(join(lab.dir, 'password'), 'secret');
 symlinkSync(join(root, 'keychaindb'), join(lab.dir, 'keychaindb'));
