@@ -1,9 +1,10 @@
 /* `npm run bench` at a tiny scale. Its figures mean nothing here: the test checks that every table is complete. */
+
 import { execFile } from 'node:child_process';
-import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t from 'tap';
+import { documentAt } from '../support/manual-pages.js';
 import { needs, programPath } from '../support/programs.js';
 import { root } from '../support/release-builds.js';
 
@@ -27,7 +28,8 @@ t.test(
   needs('etcd', 'go'),
   async (t) => {
     const printed = await bench();
-    const page = readFileSync(join(root, 'docs/performance.md'), 'utf8');
+    // The later sections name their own methods.
+    const [page = ''] = documentAt('docs/performance.md').split('## Why reads are fast');
     t.match(printed, /on Node [\d.]+, beside etcd 3\.[\d.]+, on \d+ cores/);
     const withFigures = shapeOf(page).filter((row) => /\| (N|ratio) \|/.test(row));
     t.same(shapeOf(printed).toSorted(), withFigures.toSorted());
