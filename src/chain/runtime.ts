@@ -66,6 +66,7 @@ import { type SenderOf, sendersAt } from './requests/authors.js';
 import { type Pending, PendingRequests, resultOf } from './requests/pending.js';
 import { Reads } from './requests/reads.js';
 import { Writes } from './requests/writes.js';
+import { builderHeapBytes } from './store/base-builder.js';
 import { Compaction, type CompactionOptions, compactionDefault } from './store/compaction.js';
 import { Installer } from './store/install.js';
 import { LogSummaries } from './store/log-summaries.js';
@@ -98,6 +99,7 @@ export interface NodeOptions {
   readonly random: Random;
   readonly usage?: ProcessUsage | undefined;
   readonly health?: (() => ProcessHealth) | undefined;
+  readonly reserveHeap?: ((bytes: number) => void) | undefined;
   readonly life?: () => ServerLife | undefined;
   /** The size of the store's files. Each heartbeat asks. */
   readonly storeBytes?: () => number | undefined;
@@ -442,6 +444,7 @@ export class NodeHandle {
     if (records.damage !== undefined && !isDamaged(this.state)) this.damaged(records.damage);
     const { bytes, pastVersions, live, memoryBytes: indexBytes } = this.versions.index;
     const dataBytes = this.state.transferred?.bytes ?? bytes;
+    this.#options.reserveHeap?.(builderHeapBytes(this.state.ledger.leases));
     const health = this.#options.health?.();
     const isHeapFull =
       health !== undefined && health.heapBytes >= heapFullShare * health.heapBytesMax;

@@ -45,6 +45,8 @@ export interface Host {
   readonly usage?: ProcessUsage;
   /** Absent: the process has no limits to report. */
   readonly health?: () => ProcessHealth;
+  /** Takes so many bytes off the heap's limit in `health`, until the next call. */
+  readonly reserveHeap?: (bytes: number) => void;
   readonly network: Network;
   readonly handshake: Handshake;
   readonly memory: CallMemory;

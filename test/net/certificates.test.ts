@@ -70,7 +70,8 @@ t.test('a process reports when its intermediate CA expires', async (t) => {
   const { ca } = await Certified.make(t, await intermediate('ours'));
   const connections = { open: 0, clientsMax: 1 } as ConnectionLimit;
   const certificates = [new Certificates({ ca })];
-  const { certificateTo } = processHealth({ clock: systemClock, connections, certificates })();
+  const { health } = processHealth({ clock: systemClock, connections, certificates });
+  const { certificateTo } = health();
   t.equal(certificateTo, Date.parse(new X509Certificate(readFileSync(ca)).validTo));
 });
 

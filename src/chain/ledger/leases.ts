@@ -33,6 +33,7 @@ export function emptyLeases(): Leases {
     staged: new Map(),
     attaching: new Map(),
     bytes: new Map(),
+    allBytes: 0,
   };
 }
 
@@ -197,7 +198,9 @@ function bytesOf(mapKey: string): number {
   return mapKey.length + deletionBytes;
 }
 
-function addBytes({ bytes }: Leases, id: string, more: number): void {
+function addBytes(leases: Leases, id: string, more: number): void {
+  const { bytes } = leases;
+  leases.allBytes += more;
   const all = (bytes.get(id) ?? 0) + more;
   if (all > 0) bytes.set(id, all);
   else bytes.delete(id);

@@ -96,6 +96,8 @@ export interface Leases {
   readonly attaching: Map<string, string[]>;
   /** Bytes that the end of each lease would take in an entry, at most. */
   readonly bytes: Map<string, number>;
+  /** Their sum. */
+  allBytes: number;
 }
 
 /** The replayable state, folded from the log and changed only by `fold.ts`. */

@@ -11,7 +11,7 @@ import { missingRecord } from '../../log/engine/record.js';
 import type { EventLog, LogBlock } from '../../log/event-log.js';
 import { cutAfter } from '../ledger/epoch-ranges.js';
 import { commitThrough, sortExpired, stageBlock } from '../ledger/fold.js';
-import type { Ledger } from '../ledger/ledger.js';
+import type { Leases, Ledger } from '../ledger/ledger.js';
 import type { WholeBase } from './base.js';
 import { type LogSummary, type RecordChange, takeChanges } from './log-summaries.js';
 import { ledgerAt, rememberRecord } from './node-store.js';
@@ -20,6 +20,13 @@ import { StateHash } from './state-hash.js';
 
 /** Records between two calls of `goesOn`. */
 const stepRecords = 256;
+/** The objects of a lease or of one of its keys in a builder, in bytes, about. */
+const recordHeapBytes = 768;
+
+/** The heap that a builder takes for these leases. It has each key three times: in its ledger, its changes and its records. */
+export function builderHeapBytes({ granted, attached, allBytes }: Leases): number {
+  return 3 * allBytes + recordHeapBytes * (granted.size + attached.size);
+}
 
 /** Moves a base forward in memory, by blocks and by summaries. A method returns false if it was cancelled; discard the builder then. */
 export class BaseBuilder {

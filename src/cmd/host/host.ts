@@ -87,7 +87,7 @@ export function realHost(options: HostOptions): ProcessHost & { readonly network
   if (isFirstProcess(options)) for (const warning of flags.flagWarnings ?? []) warn(warning);
   const connections = new ConnectionLimit(descriptorsMax(), clock, warn);
   const certificates = [tls.clients, tls.processes].flatMap((each) => each?.certificates ?? []);
-  const health = processHealth({ clock, connections, certificates });
+  const { health, reserveHeap } = processHealth({ clock, connections, certificates });
   metrics.table(healthMetrics, health);
   const listenAt = async (endpoint: Endpoint, isPlain = false): Promise<Listener> => {
     const { address, flag, http } = endpoint;
@@ -110,6 +110,7 @@ export function realHost(options: HostOptions): ProcessHost & { readonly network
     clock,
     random,
     health,
+    reserveHeap,
     usage: systemUsage,
     network: new SocketNetwork(handshake, tls.connector),
     handshake,

@@ -7,6 +7,7 @@ import { heapFullShare, memoryLimitBytes } from '../../base/process-usage.js';
 import type { ProcessHealth } from '../../gen/keychaindb/v1/coordinator.js';
 import { streamHeapBytes } from '../../net/http2/server.js';
 import type { Certificates } from '../../net/tls/certificates.js';
+import type { Host } from '../../server/host.js';
 import type { MetricTable } from '../../telemetry/metrics.js';
 import { collect } from '../v8/heap.js';
 import type { ConnectionLimit } from './connection-limit.js';
@@ -40,11 +41,14 @@ export const healthMetrics: MetricTable<ProcessHealth> = {
 };
 
 /** Measures what will stop this process if it runs out: connections, heap, and the validity of its certificates. */
-export function processHealth(sources: HealthSources): () => ProcessHealth {
+export function processHealth(
+  sources: HealthSources,
+): Required<Pick<Host, 'health' | 'reserveHeap'>> {
   const { clock, connections, certificates } = sources;
   let heap: LiveHeap | undefined;
+  let reservedBytes = 0;
   let last: { readonly at: number; readonly health: ProcessHealth } | undefined;
-  return () => {
+  const read = (): ProcessHealth => {
     const at = clock.monotonic();
     if (last !== undefined && at - last.at < readingMs) return last.health;
     heap ??= new LiveHeap();
@@ -52,19 +56,22 @@ export function processHealth(sources: HealthSources): () => ProcessHealth {
     const health = {
       connections: connections.open,
       connectionsMax: Number.isFinite(connections.clientsMax) ? connections.clientsMax : 0,
-      heapBytes: heap.bytes(at),
-      heapBytesMax: heap.bytesMax,
+      ...heap.read(at, reservedBytes),
       certificateFrom: Math.max(0, first?.from ?? 0),
       certificateTo: Math.max(0, first?.to ?? 0),
     };
     last = { at, health };
     return health;
   };
+  const reserveHeap = (bytes: number): void => {
+    reservedBytes = bytes;
+  };
+  return { health: read, reserveHeap };
 }
 
 /** The heap after the last full collection. Its present size says little: most of that may be garbage. */
 class LiveHeap {
-  bytesMax = allowedHeapBytes();
+  #bytesMax = allowedHeapBytes();
   #limitBytes = memoryLimitBytes();
   #bytes = 0;
   /** After the collection before the last one. */
@@ -78,15 +85,17 @@ class LiveHeap {
         .map((entry) => (entry as { detail?: { kind: number } }).detail?.kind);
       if (!kinds.includes(constants.NODE_PERFORMANCE_GC_MAJOR)) return;
       [this.#bytesBefore, this.#bytes] = [this.#bytes, oldBytes()];
-      this.bytesMax = allowedHeapBytes();
+      this.#bytesMax = allowedHeapBytes();
     }).observe({ entryTypes: ['gc'] });
   }
 
   /** @param now monotonic milliseconds */
-  bytes(now: number): number {
+  read(now: number, reservedBytes: number): Pick<ProcessHealth, 'heapBytes' | 'heapBytesMax'> {
     if (this.#limitBytes !== memoryLimitBytes())
-      [this.#limitBytes, this.bytesMax] = [memoryLimitBytes(), allowedHeapBytes()];
-    const fullBytes = heapFullShare * this.bytesMax;
+      [this.#limitBytes, this.#bytesMax] = [memoryLimitBytes(), allowedHeapBytes()];
+    // 0 would mean that the limit is not known.
+    const heapBytesMax = Math.max(1, this.#bytesMax - reservedBytes);
+    const fullBytes = heapFullShare * heapBytesMax;
     // One large request may fill the heap for a moment. So it counts as full only after two collections in a row.
     const isUnconfirmed = this.#bytes >= fullBytes && this.#bytesBefore < fullBytes;
     // While writes are refused, little is allocated: V8 would not collect the keys that were deleted meanwhile.
@@ -95,7 +104,8 @@ class LiveHeap {
       this.#collectedAt = now;
       collect('all');
     }
-    return isUnconfirmed ? Math.floor(fullBytes) - 1 : this.#bytes;
+    const heapBytes = isUnconfirmed ? Math.ceil(fullBytes) - 1 : this.#bytes;
+    return { heapBytes, heapBytesMax };
   }
 }
 

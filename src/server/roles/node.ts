@@ -299,6 +299,7 @@ export class NodeRole {
       random,
       usage,
       health,
+      reserveHeap: this.#host.reserveHeap,
       archiveVitals: this.#archiver.vitals,
       clusterClock: this.#clusterClock,
       timing,

@@ -85,7 +85,8 @@ export function cloneNode(state: NodeState): NodeState {
   };
 }
 
-function copyOfLeases({ granted, attached, staged, attaching, bytes }: Leases): Leases {
+function copyOfLeases(leases: Leases): Leases {
+  const { granted, attached, staged, attaching, bytes, allBytes } = leases;
   const lists = <Item>(all: ReadonlyMap<string, readonly Item[]>): Map<string, Item[]> =>
     new Map([...all].map(([id, list]) => [id, [...list]]));
   return {
@@ -96,5 +97,6 @@ function copyOfLeases({ granted, attached, staged, attaching, bytes }: Leases): 
     staged: lists(staged),
     attaching: lists(attaching),
     bytes: new Map(bytes),
+    allBytes,
   };
 }
