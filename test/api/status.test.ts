@@ -14,7 +14,7 @@ import {
   type RefusedProcess,
   Standing,
 } from '../../src/gen/keychaindb/v1/coordinator.js';
-import { operationsPage, withProblemTable } from '../../tools/docs/problems.js';
+import { statusPage, withProblemTable } from '../../tools/docs/problems.js';
 import { memberOf, view, viewOf } from '../support/views.js';
 
 const node = (id: string, more: Partial<NodeStatus> = {}): NodeStatus => ({
@@ -286,7 +286,7 @@ t.test('every field and kind stands in the manual', async (t) => {
     for (const field of Object.keys(each ?? {}))
       t.match(section, new RegExp(`\\b${field}\\b`), field);
   }
-  const states = readFileSync(operationsPage, 'utf8');
+  const states = readFileSync(statusPage, 'utf8');
   t.equal(states, withProblemTable(states), 'the table of problems is current: npm run docs');
 });
 

@@ -3,11 +3,11 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { program } from '../../src/cmd/program.js';
 import { limitsPage, withMemoryTable } from '../../tools/docs/memory.js';
-import { operationsPage, withProblemTable } from '../../tools/docs/problems.js';
+import { statusPage, withProblemTable } from '../../tools/docs/problems.js';
 import { referenceDir, referencePages } from '../../tools/docs/reference.js';
 
 for (const [file, pageOf] of Object.entries(referencePages)) {
   await writeFile(new URL(file, referenceDir), await pageOf(program()));
 }
 await writeFile(limitsPage, withMemoryTable(await readFile(limitsPage, 'utf8')));
-await writeFile(operationsPage, withProblemTable(await readFile(operationsPage, 'utf8')));
+await writeFile(statusPage, withProblemTable(await readFile(statusPage, 'utf8')));

@@ -151,7 +151,7 @@ t.test(
     await type(t, own, ['keychaindb chain length 0', '…']);
 
     await running.get('s3')?.stop();
-    await follow(t, 'operations.md');
+    await follow(t, 'status.md');
 
     await follow(t, 'restore.md');
     await running.get(own)?.stop();

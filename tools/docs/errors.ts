@@ -59,7 +59,7 @@ const meanings: Readonly<Record<Reason, string>> = {
   FOREIGN_PAGE: 'The origin is not in `--cors`, or the host is not in `--host-whitelist`.',
   OVERLOADED: 'A queue is full. Nothing was applied: back off and retry.',
   DISK_FULL:
-    'A disk is nearly full, or the data has reached `--quota-bytes`: the write was not applied. [Free some space](../operations.md#full-disks).',
+    'A disk is nearly full, or the data has reached `--quota-bytes`: the write was not applied. [Free some space](../disk-space.md#full-disks).',
   COPIES_DIFFER:
     'The members differ in data that the request needs, until an operator runs `chain choose`. Nothing was applied.',
   STANDBY:
@@ -78,7 +78,7 @@ const meanings: Readonly<Record<Reason, string>> = {
     'No answer came in time. **The write may have been applied.** Read the key, or [retry with the same request id](../concepts.md#retries).',
   COMPACTED:
     'The revision was compacted. A watch gets the oldest one in `historyFrom`. Read the keys again, and go on from that revision.',
-  CORRUPT: 'Stored data is damaged. See [Damage](../operations.md#damage).',
+  CORRUPT: 'Stored data is damaged. See [Damage](../damage.md).',
   INTERNAL: 'A bug, or a store that cannot be read. **A write may have been applied.**',
 };
 

@@ -10,7 +10,7 @@ export interface ProblemRow {
   readonly severityWithoutId?: Severity;
   /** The Prometheus alert for the same condition. */
   readonly alert?: string;
-  /** Markdown. `npm run docs` writes it to docs/operations.md. */
+  /** Markdown. `npm run docs` writes it to docs/status.md. */
   readonly meaning: string;
 }
 
@@ -117,7 +117,7 @@ const rows = {
   'disk-low': {
     severity: 'unhealthy',
     alert: 'SpaceLow',
-    meaning: 'A [disk or the quota](#full-disks) is nearly full.',
+    meaning: 'A [disk or the quota](disk-space.md#full-disks) is nearly full.',
   },
   'no-space': {
     severity: 'unhealthy',
@@ -127,7 +127,7 @@ const rows = {
   'store-damaged': {
     severity: 'unhealthy',
     alert: 'DataCorrupt',
-    meaning: 'A record is [damaged](#damage).',
+    meaning: 'A record is [damaged](damage.md).',
   },
   'state-differs': {
     severity: 'unhealthy',
@@ -141,7 +141,7 @@ const rows = {
   'cluster-split': {
     severity: 'unhealthy',
     alert: 'StrangerSeen',
-    meaning: 'The servers of one list run in [two clusters](#two-clusters).',
+    meaning: 'The servers of one list run in [two clusters](operations.md#two-clusters).',
   },
   stranger: {
     severity: 'unhealthy',
@@ -218,22 +218,22 @@ const rows = {
   'store-diverged': {
     severity: 'warning',
     meaning:
-      'A node has [quarantined](#quarantined-stores) a store that differed from the chain. It may hold acknowledged writes that the cluster lacks.',
+      'A node has [quarantined](damage.md#quarantined-stores) a store that differed from the chain. It may hold acknowledged writes that the cluster lacks.',
   },
   'copy-too-large': {
     severity: 'warning',
     meaning:
-      'A [copy of the data](#full-disks) may not fit on the disk of a node: the one that it takes now, or one after a replacement by a disk of the same size.',
+      'A [copy of the data](disk-space.md#full-disks) may not fit on the disk of a node: the one that it takes now, or one after a replacement by a disk of the same size.',
   },
   'store-quarantined': {
     severity: 'advice',
     meaning:
-      'A node keeps a [former store](#quarantined-stores). The message says whether it may hold writes that the cluster lacks.',
+      'A node keeps a [former store](damage.md#quarantined-stores). The message says whether it may hold writes that the cluster lacks.',
   },
   'disk-replaced': {
     severity: 'advice',
     meaning:
-      'Within the last day, a known server started with an empty data directory. Its volume may be [unmounted](#a-forgotten-mount).',
+      'Within the last day, a known server started with an empty data directory. Its volume may be [unmounted](operations.md#a-forgotten-mount).',
   },
   'chain-long': {
     severity: 'advice',
