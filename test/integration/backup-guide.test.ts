@@ -105,7 +105,7 @@ for (const hasUsers of [false, true]) {
       restored.group = [`--cluster=s1=${restored.peer}`];
       const operator = new Operator(t, lab);
       await followSnapshotPage(t, operator, hasUsers);
-      for (const command of blocksOf('upgrade.md').flat()) {
+      for (const command of ['upgrade.md', 'separate-processes.md'].flatMap(blocksOf).flat()) {
         if (command.startsWith('systemctl restart')) {
           await lab.kill('old', 'SIGTERM');
           lab.start('old');
