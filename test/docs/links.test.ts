@@ -67,7 +67,7 @@ t.test('every page that comments, messages and alerts name exists', async (t) =>
 
 t.test('every design decision that the source cites exists', async (t) => {
   const design = read('docs/design.md');
-  const isGood = (number: string): boolean => design.includes(`\n**${Number(number)}. `);
+  const isGood = (number: string): boolean => design.includes(`\n### ${Number(number)}. `);
   t.strictSame(faults(files, /\bdecisions?[ /](\d+)/gi, isGood), []);
 });
 
