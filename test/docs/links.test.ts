@@ -1,5 +1,5 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
 
@@ -75,6 +75,15 @@ t.test('the README links to every page of the manual', async (t) => {
   const pages = below('docs').filter((file) => file.endsWith('.md'));
   t.strictSame(
     pages.filter((page) => !read('README.md').includes(`(${page})`)),
+    [],
+  );
+});
+
+t.test('so does the index', async (t) => {
+  const index = 'docs/README.md';
+  const pages = below('docs').filter((file) => file.endsWith('.md') && file !== index);
+  t.strictSame(
+    pages.filter((page) => !read(index).includes(`(${relative('docs', page)})`)),
     [],
   );
 });
