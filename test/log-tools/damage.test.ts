@@ -4,7 +4,16 @@ import { join } from 'node:path';
 import t from 'tap';
 import { ChainRecord } from '../../src/gen/keychaindb/v1/log.js';
 import { decodeBlock, encodeBlock, payloadChecksum } from '../../src/log/block.js';
-import { blockKey, markerKey, metaKey, outcomeKey, sessionKey } from '../../src/log/engine/keys.js';
+import {
+  blockKey,
+  markerKey,
+  metaKey,
+  outcomeKey,
+  parseVersionKey,
+  rangeOfPrefix,
+  sessionKey,
+  versionPrefix,
+} from '../../src/log/engine/keys.js';
 import { seal, unseal } from '../../src/log/engine/record.js';
 import { SeededRandom } from '../../tools/lab/base/seeded-random.js';
 import { main } from '../../tools/lab/processes/cluster.js';
@@ -231,6 +240,21 @@ t.test('damage beside the log is named too', async (t) => {
     differs.stdout,
     /the states differ in 1 of 20 keys:\n +key\/3: node-1 has value \d+ \(revision/,
   );
+});
+
+t.test('diff names the first and the last key if either store lacks them', async (t) => {
+  const lacking = copy();
+  await change(lacking, async (engine) => {
+    for await (const [key] of engine.scan(rangeOfPrefix(versionPrefix))) {
+      if (['key/0', 'key/9'].includes(parseVersionKey(key).name))
+        await engine.write([{ type: 'del', key }], { sync: true });
+    }
+  });
+  for (const differs of [await compared(sample, lacking), await compared(lacking, sample)]) {
+    t.equal(differs.code, 6);
+    t.match(differs.stdout, /differ in 2 of 20 keys:\n +key\/0: .*nothing.*\n +key\/9: .*nothing/);
+    t.equal(differs.stdout.match(/has value \d+/g)?.length, 2);
+  }
 });
 
 t.test('a store whose first record is damaged is not taken for a foreign one', async (t) => {
