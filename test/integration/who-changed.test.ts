@@ -35,6 +35,8 @@ async function txnOfOther(...success: readonly object[]): Promise<number> {
   return Number(JSON.parse(text).revision);
 }
 
+// The archived log has nothing from before the first snapshot.
+await lab.status('server-1', (status) => Number(status.archive?.revision) >= 1);
 const { id: lease } = await client.leases.grant(600);
 for (let part = 0; part < 12; part += 1) {
   const keys = Array.from({ length: 100 }, (_, at) => `big/${1_000 + 100 * part + at}`);
