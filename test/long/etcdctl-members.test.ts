@@ -8,6 +8,7 @@ import { until } from '../../tools/lab/base/until.js';
 import { EtcdClient } from '../../tools/lab/etcd-api/client.js';
 import { Lab, main, unusedAddress } from '../../tools/lab/processes/cluster.js';
 import type { Product } from '../../tools/lab/processes/command-lines.js';
+import { call } from '../../tools/lab/processes/members.js';
 import { needs, programPath } from '../support/programs.js';
 import { testDir } from '../support/test-dir.js';
 
@@ -27,10 +28,12 @@ class Operator {
   readonly lab: Lab;
   /** The servers that clients use. */
   readonly inUse = new Set<string>();
+  readonly #product: Product;
   readonly #program: readonly string[];
 
   constructor(dir: string, product: Product) {
     this.lab = Lab.around([], dir);
+    this.#product = product;
     this.#program =
       product === 'etcd'
         ? ['setpriv', '--pdeathsig', 'KILL', programPath('etcd')]
@@ -46,6 +49,15 @@ class Operator {
   /** etcd refuses a change for some seconds after the previous one. */
   change(...words: readonly string[]): Promise<string> {
     return until(words.join(' '), () => this.etcdctl('member', ...words), 120_000, 500);
+  }
+
+  /** etcd 3.4 lists the members that one server knows, and a new member exits if it asks a peer that does not know it yet. */
+  async applied(): Promise<void> {
+    if (this.#product !== 'etcd') return;
+    for (const name of this.inUse) {
+      const read = () => call(this.lab.named(name), 'kv/range', { key: btoa('key') });
+      await until(`${name} has applied the change`, read);
+    }
   }
 
   async member(nameOrId: string): Promise<Listed | undefined> {
@@ -98,6 +110,7 @@ class Operator {
     const said = await this.change('add', name, `--peer-urls=${peerUrl}`, `--learner=${asLearner}`);
     const id = /Member +(\w+) added/.exec(said)?.[1] ?? '';
     const listed = { id, peerUrl, isLearner: asLearner };
+    await this.applied();
     t.same(await this.member(id), { ...listed, status: 'unstarted', name: '' });
     if (asLearner) await t.rejects(this.etcdctl('member', 'promote', id), /in sync with leader/);
     const cluster = /ETCD_INITIAL_CLUSTER="(.*)"/.exec(said)?.[1];
@@ -112,6 +125,7 @@ class Operator {
     });
     if (asLearner) await this.change('promote', id);
     await this.use(name);
+    await this.applied();
     t.has(await this.member(name), { id, isLearner: false });
     await t.rejects(this.etcdctl('member', 'promote', id), /can only promote a learner member\n/);
   }
@@ -175,10 +189,12 @@ for (const product of ['keychaindb', 'etcd'] as const) {
         const [id, peerUrl] = [await operator.idOf(name), `http://${await unusedAddress()}`];
         await operator.change('update', id, `--peer-urls=${peerUrl}`);
         operator.inUse.delete(name);
+        await operator.applied();
         t.has(await operator.member(name), { id, peerUrl });
         await lab.kill(name, 'SIGTERM');
         await operator.start(name, peerUrl, lab.named(name).group ?? []);
         await operator.use(name);
+        await operator.applied();
         t.has(await operator.member(name), { id, peerUrl });
       }
 
