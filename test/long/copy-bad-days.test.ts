@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import type { Page } from 'playwright-core';
 import t, { type Test } from 'tap';
 import type { KeychainClient } from '../../src/client/client.js';
 import { until } from '../../tools/lab/base/until.js';
@@ -35,7 +36,7 @@ interface Way {
   readonly skip?: string | false;
   readonly target: 'ours' | 'etcd';
   /** Fills the source and empties the target. Resolves with the function that starts a copy. */
-  prepare(scene: Scene): Promise<() => Promise<Run>>;
+  prepare(scene: Scene): Promise<(isInterrupted?: boolean) => Promise<Run>>;
 }
 
 function runOf(tool: Tool): Run {
@@ -62,6 +63,15 @@ async function fillOurs(client: KeychainClient): Promise<number> {
 
 async function emptyOurs(client: KeychainClient): Promise<void> {
   await client.txn({ success: [{ deleteRange: { prefix: 'app/' } }] }, { timeoutMs: 60_000 });
+}
+
+/** A restore that finishes before its page closes would leave nothing for the second one. */
+async function holdLastWrite(page: Page): Promise<void> {
+  const write = `"put":{"keyBase64":"${btoa(names.at(-1) ?? '')}"`;
+  await page.route('**/v1/txn', async (route) => {
+    // The page may have closed meanwhile.
+    if (!route.request().postData()?.includes(write)) await route.continue().catch(() => undefined);
+  });
 }
 
 /** In this order: the last one leaves a standby. */
@@ -96,10 +106,11 @@ const ways: Readonly<Record<string, Way>> = {
       const browser = await startChromium(chromiumPath() ?? '');
       t.teardown(() => browser.close());
       const tail = pair.ours.named((await client.members()).members.at(-1)?.id ?? '');
-      return async () => {
+      return async (isInterrupted) => {
         const page = await browser.newPage();
         page.setDefaultTimeout(120_000);
         await page.goto(`http://${tail.http}/#/keys?prefix=app/&at=${revision}`);
+        if (isInterrupted) await holdLastWrite(page);
         await page.getByRole('button', { name: 'Restore these keys' }).click();
         await page.getByRole('button', { name: /^Restore [\d,]+ keys/ }).click();
         return {
@@ -169,7 +180,7 @@ for (const [day, { count, flags = [], meanwhile }] of Object.entries(days)) {
         const read = (limit: number) =>
           until('the target answers', () => succeed(target, 'Range', { ...range, limit }));
         assert.equal((await read(1))['count'], '0');
-        let run = await start();
+        let run = await start(day === 'an interrupt');
         if (meanwhile !== undefined) {
           await until('the first keys', async () => (await read(1))['count'] !== '0', 120_000, 2);
           if (!(await meanwhile(run, pair, pair[way.target]))) run = await start();
