@@ -69,7 +69,7 @@ t.test('kubeadm joins two servers, and resets one', async (t) => {
       membersOf(promoted).find((member) => member.ID === ID),
       { name, isLearner: false },
     );
-    await lab.serving(lab.ids, 5_000);
+    await lab.serving(lab.ids);
     const own = clientOf(name);
     const isKnown = async () =>
       ((await succeed(own, 'Status', {}))['header'] as Fields)['member_id'] === ID;
