@@ -99,7 +99,7 @@ export interface NodeOptions {
   readonly random: Random;
   readonly usage?: ProcessUsage | undefined;
   readonly health?: (() => ProcessHealth) | undefined;
-  readonly reserveHeap?: ((bytes: number) => void) | undefined;
+  readonly reserveHeap?: ((bytes: number, isRunning: boolean) => void) | undefined;
   readonly life?: () => ServerLife | undefined;
   /** The size of the store's files. Each heartbeat asks. */
   readonly storeBytes?: () => number | undefined;
@@ -444,7 +444,10 @@ export class NodeHandle {
     if (records.damage !== undefined && !isDamaged(this.state)) this.damaged(records.damage);
     const { bytes, pastVersions, live, memoryBytes: indexBytes } = this.versions.index;
     const dataBytes = this.state.transferred?.bytes ?? bytes;
-    this.#options.reserveHeap?.(builderHeapBytes(this.state.ledger.leases));
+    this.#options.reserveHeap?.(
+      builderHeapBytes(this.state.ledger.leases),
+      this.#compaction.isRunning,
+    );
     const health = this.#options.health?.();
     const isHeapFull =
       health !== undefined && health.heapBytes >= heapFullShare * health.heapBytesMax;

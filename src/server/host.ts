@@ -45,8 +45,8 @@ export interface Host {
   readonly usage?: ProcessUsage;
   /** Absent: the process has no limits to report. */
   readonly health?: () => ProcessHealth;
-  /** Takes so many bytes off the heap's limit in `health`, until the next call. */
-  readonly reserveHeap?: (bytes: number) => void;
+  /** Takes the bytes that a job needs off the heap's limit in `health`, until the next call. */
+  readonly reserveHeap?: (bytes: number, isRunning: boolean) => void;
   readonly network: Network;
   readonly handshake: Handshake;
   readonly memory: CallMemory;

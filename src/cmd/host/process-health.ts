@@ -46,27 +46,53 @@ export function processHealth(
 ): Required<Pick<Host, 'health' | 'reserveHeap'>> {
   const { clock, connections, certificates } = sources;
   let heap: LiveHeap | undefined;
-  let reservedBytes = 0;
+  const reserve = new HeapReserve();
   let last: { readonly at: number; readonly health: ProcessHealth } | undefined;
   const read = (): ProcessHealth => {
     const at = clock.monotonic();
     if (last !== undefined && at - last.at < readingMs) return last.health;
-    heap ??= new LiveHeap();
+    heap ??= new LiveHeap(reserve);
     const [first] = certificates.flatMap(validitiesOf).sort((a, b) => a.to - b.to);
     const health = {
       connections: connections.open,
       connectionsMax: Number.isFinite(connections.clientsMax) ? connections.clientsMax : 0,
-      ...heap.read(at, reservedBytes),
+      ...heap.read(at),
       certificateFrom: Math.max(0, first?.from ?? 0),
       certificateTo: Math.max(0, first?.to ?? 0),
     };
     last = { at, health };
     return health;
   };
-  const reserveHeap = (bytes: number): void => {
-    reservedBytes = bytes;
-  };
-  return { health: read, reserveHeap };
+  return { health: read, reserveHeap: (bytes, isRunning) => reserve.want(bytes, isRunning) };
+}
+
+/**
+ * Heap that is kept free for a job that runs now and then. While the job runs, the live heap has its objects, so they must not count
+ * a second time.
+ */
+export class HeapReserve {
+  #wantedBytes = 0;
+  /** Full collections since the job last ran. The first of them may have marked its objects before it ended. */
+  #calmCollections = 2;
+  /** The live heap without the job, and at the last full collection. */
+  #calmBytes = 0;
+  #liveBytes = 0;
+
+  /** What is still to be kept free. */
+  get bytes(): number {
+    return Math.max(0, this.#wantedBytes - Math.max(0, this.#liveBytes - this.#calmBytes));
+  }
+
+  want(bytes: number, isRunning: boolean): void {
+    this.#wantedBytes = bytes;
+    if (isRunning) this.#calmCollections = 0;
+  }
+
+  collected(liveBytes: number): void {
+    this.#liveBytes = liveBytes;
+    this.#calmCollections += 1;
+    if (this.#calmCollections >= 2 || liveBytes < this.#calmBytes) this.#calmBytes = liveBytes;
+  }
 }
 
 /** The heap after the last full collection. Its present size says little: most of that may be garbage. */
@@ -77,8 +103,10 @@ class LiveHeap {
   /** After the collection before the last one. */
   #bytesBefore = 0;
   #collectedAt = 0;
+  readonly #reserve: HeapReserve;
 
-  constructor() {
+  constructor(reserve: HeapReserve) {
+    this.#reserve = reserve;
     new PerformanceObserver((list) => {
       const kinds = list
         .getEntries()
@@ -86,15 +114,16 @@ class LiveHeap {
       if (!kinds.includes(constants.NODE_PERFORMANCE_GC_MAJOR)) return;
       [this.#bytesBefore, this.#bytes] = [this.#bytes, oldBytes()];
       this.#bytesMax = allowedHeapBytes();
+      reserve.collected(this.#bytes);
     }).observe({ entryTypes: ['gc'] });
   }
 
   /** @param now monotonic milliseconds */
-  read(now: number, reservedBytes: number): Pick<ProcessHealth, 'heapBytes' | 'heapBytesMax'> {
+  read(now: number): Pick<ProcessHealth, 'heapBytes' | 'heapBytesMax'> {
     if (this.#limitBytes !== memoryLimitBytes())
       [this.#limitBytes, this.#bytesMax] = [memoryLimitBytes(), allowedHeapBytes()];
     // 0 would mean that the limit is not known.
-    const heapBytesMax = Math.max(1, this.#bytesMax - reservedBytes);
+    const heapBytesMax = Math.max(1, this.#bytesMax - this.#reserve.bytes);
     const fullBytes = heapFullShare * heapBytesMax;
     // One large request may fill the heap for a moment. So it counts as full only after two collections in a row.
     const isUnconfirmed = this.#bytes >= fullBytes && this.#bytesBefore < fullBytes;
