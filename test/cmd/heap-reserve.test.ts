@@ -10,9 +10,7 @@ t.test('what a running job holds is not reserved a second time', async (t) => {
   reserve.want(200, false);
   t.same([after(80), after(100)], [200, 200], 'other growth leaves the reserve whole');
   reserve.want(200, true);
-  t.equal(after(250), 50);
-  reserve.want(200, true);
-  t.equal(after(350), 0);
+  t.same([after(250), after(350)], [50, 0]);
   reserve.want(200, false);
   t.equal(reserve.bytes, 0, 'the last reading still has the objects of the job');
   t.equal(after(280), 20, 'so may a collection that began before its end');

@@ -72,6 +72,7 @@ export function processHealth(
  */
 export class HeapReserve {
   #wantedBytes = 0;
+  #isRunning = false;
   /** Full collections since the job last ran. The first of them may have marked its objects before it ended. */
   #calmCollections = 2;
   /** The live heap without the job, and at the last full collection. */
@@ -84,13 +85,13 @@ export class HeapReserve {
   }
 
   want(bytes: number, isRunning: boolean): void {
-    this.#wantedBytes = bytes;
+    [this.#wantedBytes, this.#isRunning] = [bytes, isRunning];
     if (isRunning) this.#calmCollections = 0;
   }
 
   collected(liveBytes: number): void {
     this.#liveBytes = liveBytes;
-    this.#calmCollections += 1;
+    if (!this.#isRunning) this.#calmCollections += 1;
     if (this.#calmCollections >= 2 || liveBytes < this.#calmBytes) this.#calmBytes = liveBytes;
   }
 }
