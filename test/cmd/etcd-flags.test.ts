@@ -102,6 +102,10 @@ t.test("etcd's syntax and special values are read as etcd reads them", async (t)
       '--max-request-bytes 33554432 --max-txn-ops 32768',
       { maxRequestBytes: 10 << 20, maxTxnOps: 4_096 },
     ],
+    [
+      '--auto-compaction-retention 10000 --auth-token-ttl 99999999',
+      { historyAge: 365 * 86_400_000, authTokenTtl: 365 * 86_400_000 },
+    ],
     ['--log-level panic', { logLevel: 'fatal' }],
     ['--advertise-client-urls http://0.0.0.0:1', { advertiseClientUrls: undefined }],
     ['--listen-peer-urls http://0.0.0.0:2', { peerListen: '0.0.0.0:2', advertise: 'localhost:2' }],
@@ -115,6 +119,11 @@ t.test("etcd's syntax and special values are read as etcd reads them", async (t)
       line,
     );
   }
+});
+
+t.test('an empty value of a flag that etcd lacks is refused', async (t) => {
+  for (const flag of ['--join', '--cluster', '--id'])
+    await t.rejects(flagsOf(`${place} ${flag}=`), new RegExp(flag), flag);
 });
 
 t.test("etcd's configuration file wins over the flags", async (t) => {

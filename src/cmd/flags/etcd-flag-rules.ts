@@ -75,10 +75,18 @@ function isZero(value: string): boolean {
   return Number(value) === 0 || durationIn(value) === 0;
 }
 
+/** etcd has no upper bound for its times. @param unit of a bare number */
+function atMostAYear(flag: string, value: string, unit: string): Verdict {
+  const duration = isBareNumber(value) ? `${value}${unit}` : value;
+  return (durationIn(duration) ?? 0) > 365 * 86_400_000
+    ? { changed: `${flag}=365d`, because: 'that is the limit' }
+    : [`${flag}=${duration}`];
+}
+
 function retention(value: string, all: ReadonlyMap<string, string>): Verdict {
   if (isZero(value)) return [];
   if (all.get('auto-compaction-mode') !== 'revision')
-    return [`--history-age=${value}${isBareNumber(value) ? 'h' : ''}`];
+    return atMostAYear('--history-age', value, 'h');
   // etcd keeps as many revisions as such a duration has nanoseconds.
   return durationIn(value) === undefined
     ? [`--history-revisions=${value}`]
@@ -88,7 +96,7 @@ function retention(value: string, all: ReadonlyMap<string, string>): Verdict {
 /** Our tokens are always signed, so only the lifetime of etcd's `jwt` matters. */
 function tokens(value: string): Verdict {
   const ttl = /(?:^|,)ttl=([^,]+)/.exec(value)?.[1];
-  if (ttl !== undefined) return [`--auth-token-ttl=${ttl}`];
+  if (ttl !== undefined) return atMostAYear('--auth-token-ttl', ttl, 's');
   return { ignored: 'tokens are always signed; --auth-token-ttl sets their time' };
 }
 
@@ -172,7 +180,7 @@ const specialValues: Readonly<
   'quota-backend-bytes': (value) => (Number(value) < 0 ? [] : undefined),
   'max-request-bytes': atMost(valueBytesCeiling),
   'max-txn-ops': atMost(txnPartsMax),
-  'auth-token-ttl': (value) => (isZero(value) ? [] : undefined),
+  'auth-token-ttl': (value, flag) => (isZero(value) ? [] : atMostAYear(flag, value, 's')),
   'watch-progress-notify-interval': (value) =>
     isZero(value) || value.startsWith('-') ? [] : undefined,
   'log-level': (value, flag) => [`${flag}=${value.toLowerCase().replace(/^d?panic$/, 'fatal')}`],
@@ -198,6 +206,16 @@ export function verdictOnShared(name: string, value: string): Verdict {
 /** Undefined: etcd has no such flag. @param name without dashes and `experimental-` in front */
 export function ruleFor(name: string): Rule | undefined {
   return rules.find(([names]) => names.test(name))?.[1];
+}
+
+/** Is this flag of ours also one of etcd's? */
+export function isSharedFlag(name: string): boolean {
+  return (
+    name in specialValues ||
+    /^(peer-)?((cert|key|trusted-ca)-file|client-cert-auth)$|^(cipher-suites|cors|data-dir|host-whitelist|listen-metrics-urls|peer-cert-allowed-cn|tls-min-version)$/.test(
+      name,
+    )
+  );
 }
 
 /** Does the flag stand without a value? */

@@ -6,6 +6,7 @@ import { switchIn } from '../../base/typed-values.js';
 import {
   type EtcdSetting,
   isEtcdSwitch,
+  isSharedFlag,
   ruleFor,
   type Verdict,
   verdictOnShared,
@@ -139,8 +140,10 @@ function variablesOf(command: Command): readonly EtcdSetting[] {
 
 /** Names all refused flags in one error. */
 function translate(command: Command, settings: readonly EtcdSetting[]): string[] {
-  // Templates leave empty values behind, which etcd reads as unset.
-  const set = settings.filter(({ value }) => value !== '');
+  // Templates leave empty values behind, which etcd reads as unset. Not so for our own flags: without its --join, a server would found.
+  const set = settings.filter(
+    ({ name, value }) => value !== '' || (ownOption(command, name) && !isSharedFlag(name)),
+  );
   const all = valuesOf(set);
   const verdictOn = ({ name, value }: EtcdSetting): Verdict => {
     if (ownOption(command, name)) return verdictOnShared(name, value);
