@@ -4,6 +4,11 @@ const tooLarge = ['BAD_REQUEST', 'REQUEST_TOO_LARGE', 'KEY_TOO_LARGE', 'VALUE_TO
 const resultLost = ['OUTCOME_UNKNOWN', 'COMPACTED'];
 const attemptsMax = 3;
 
+/** May a transaction have been applied in spite of this error? */
+export function isResultLost(error: unknown): boolean {
+  return resultLost.includes(Object(error).reason);
+}
+
 /**
  * Writes a batch, and resolves with the outcome of each step. A batch that is too large is written in halves, and one whose outcome is
  * unknown is sent again. So a step may fail its comparison because an earlier attempt has applied it: the caller must check what the
@@ -18,9 +23,8 @@ export async function writeGuarded<Step, Outcome>(
     try {
       return await transact(batch);
     } catch (error) {
-      const { reason } = Object(error);
-      if (batch.length > 1 && tooLarge.includes(reason)) break;
-      if (attempt === attemptsMax || !resultLost.includes(reason)) throw error;
+      if (batch.length > 1 && tooLarge.includes(Object(error).reason)) break;
+      if (attempt === attemptsMax || !isResultLost(error)) throw error;
     }
   }
   const half = batch.length >> 1;

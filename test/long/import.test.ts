@@ -120,12 +120,14 @@ t.test('the copy has all keys and leases, and follows the changes', { skip }, as
   t.ok(Number((header as Fields)['revision']) > newest, 'no client sees a revision go back');
 
   await target.put('k5', 'by a client');
+  // An equal value in etcd does not make the key the import's.
+  await running.reach(await put('k5', 'by a client'));
   await put('k5', 'late');
   await running.reach(await put('k6', 'late'));
-  t.same(running.kept, ['k5']);
+  t.same(running.kept, ['k5', 'k5']);
   t.equal(Buffer.from((await target.get('k5'))?.value ?? '').toString(), 'by a client');
   t.match(await running.end(), {
-    kept: 1,
+    kept: 2,
     behind: 0,
     differences: { byClients: 1, unexplained: 0 },
   });

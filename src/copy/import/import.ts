@@ -3,7 +3,7 @@ import { type Clock, pause } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
 import { atOnce, repeat } from '../../base/sequences.js';
 import type { KeychainClient } from '../../client/keychain-client.js';
-import { writeGuarded } from '../write-guarded.js';
+import { isResultLost, writeGuarded } from '../write-guarded.js';
 import { type CopiedAccounts, copyAccounts } from './accounts.js';
 import { CopiedLeases } from './copied-leases.js';
 import type { Change, Source } from './source.js';
@@ -105,6 +105,8 @@ class Import {
   readonly #options: ImportOptions;
   readonly #leases: CopiedLeases;
   readonly #copied: Copied = new Map();
+  /** Keys that an attempt with an unknown outcome may have written. In any other key, an equal value is a client's. */
+  readonly #unsettled = new Set<string>();
   /** Ends with the import, or with its first error. */
   readonly #stop = new AbortController();
   #read = 0;
@@ -256,7 +258,10 @@ class Import {
 
   async #write(steps: readonly Step[]): Promise<void> {
     for (const { step, revision } of await writeGuarded(steps, (part) => this.#transact(part))) {
-      const written = revision ?? (await this.#revisionOf(step));
+      const name = toMapKey(step.key);
+      const written =
+        revision ?? (this.#unsettled.has(name) ? await this.#revisionOf(step) : undefined);
+      this.#unsettled.delete(name);
       if (written === undefined) this.#keep(step.key);
       else this.#wrote(step, written);
     }
@@ -276,6 +281,7 @@ class Import {
           revision: results[at]?.txn?.succeeded === true ? revision : undefined,
         }));
       } catch (thrown) {
+        if (isResultLost(thrown)) for (const { key } of steps) this.#unsettled.add(toMapKey(key));
         const isLease = KeychainError.from(thrown).reason === 'LEASE_NOT_FOUND';
         if (!isLease || tries === triesMax) throw thrown;
         this.#leases.forget(steps.flatMap(({ object }) => object?.lease ?? []));
@@ -283,7 +289,7 @@ class Import {
     }
   }
 
-  /** The revision of the key, if it holds what the step puts: an attempt with an unknown outcome may have written it. */
+  /** The revision of the key, if it holds what the step puts. */
   async #revisionOf({ key, object }: Step): Promise<number | undefined> {
     if (object === undefined) return undefined;
     const ours = await this.#options.target.get(key, { timeoutMs: writeMs });
