@@ -171,6 +171,9 @@ t.test('a fence that falls is reported, and raised again', needs('etcd'), async 
     await pair.move('status', '-o', 'json').exitsWith(stands ? 0 : 6),
     `"etcdFenced":${stands}`,
   );
+  await pair.move('switch', '--to=keychaindb').exitsWith(0);
+  t.ok(await isFenced(), 'a repeated switch raises the fence again');
+  await pair.disarmNoSpace();
   const follower = pair.move('follow');
   await until('the fence stands', isFenced);
   await follower.kill();

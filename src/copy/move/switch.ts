@@ -8,6 +8,7 @@ import {
   revisionsIn,
   withRemedy,
 } from './compare.js';
+import { FenceGuard } from './fence-guard.js';
 import { Fences } from './fences.js';
 import { copyLeases, EtcdKeepAlives, ttlsIn } from './leases.js';
 import { type Direction, type MoveOptions, type OwnState, stateOfMove } from './stores.js';
@@ -35,8 +36,14 @@ export async function switchToKeychainDB(options: MoveOptions): Promise<Switched
   const { ours, etcd, clock, say } = options;
   const found = await stateOfMove(options);
   if (found.mode === FENCED) return open(options, ACTIVE, found);
-  if (found.mode === ACTIVE) return { revision: found.revision };
   const fences = await Fences.of(options);
+  if (found.mode === ACTIVE) {
+    // The fence may have fallen since the run that opened KeychainDB. An etcd that is gone needs none.
+    await new FenceGuard(options, fences).check(found).catch((thrown: unknown) => {
+      if (!isUnanswered(thrown)) throw thrown;
+    });
+    return { revision: found.revision };
+  }
   if ((await fences.terms()).length > 0)
     say(
       'an earlier switch has fenced etcd: this one finishes it, and `--to etcd` would call it off',
@@ -78,14 +85,11 @@ export async function switchToEtcd(options: MoveOptions): Promise<Switched> {
   const direction = { source: ours, copy: etcd };
   const keepAlives = new EtcdKeepAlives(options);
   const compared = await prepare(options, direction, keepAlives);
-  const switched = await handOver(options, found, async ({ term }) => {
+  return handOver(options, found, async ({ term }) => {
     await drain(options, direction, { compared, term });
     // A client counts its TTL from its last keepalive at KeychainDB.
     await keepAlives.renew(true);
   });
-  // A follower that guards the fence may have raised it meanwhile.
-  await fences.liftThrough(found.term).catch(withUnknownOutcome);
-  return switched;
 }
 
 /** Fences KeychainDB, lets `complete` make etcd equal, and leaves KeychainDB as a standby. */
@@ -95,12 +99,15 @@ export async function handOver(
   complete: (fenced: OwnState) => Promise<void>,
 ): Promise<Switched> {
   const { ours, clock } = options;
+  const fences = await Fences.of(options);
   const fencedAt = clock.monotonic();
   const fenced = await ours.setMode(FENCED, { term }).catch(withUnknownOutcome);
   await complete(fenced).catch((thrown) =>
     callOff(options, thrown, () => ours.setMode(ACTIVE, fenced)),
   );
   const { revision } = await open(options, FOLLOWING, fenced);
+  // A follower that guards the fence may have raised it meanwhile.
+  await fences.liftThrough(term).catch(withUnknownOutcome);
   return { revision, pauseMs: clock.monotonic() - fencedAt };
 }
 
