@@ -253,7 +253,7 @@ t.test('diff names the first and the last key if either store lacks them', async
   for (const differs of [await compared(sample, lacking), await compared(lacking, sample)]) {
     t.equal(differs.code, 6);
     t.match(differs.stdout, /differ in 2 of 20 keys:\n +key\/0: .*nothing.*\n +key\/9: .*nothing/);
-    t.equal(differs.stdout.match(/has value \d+/g)?.length, 2);
+    t.equal(differs.stdout.match(/has \S.* \(revision/g)?.length, 2);
   }
 });
 
