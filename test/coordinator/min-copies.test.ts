@@ -154,6 +154,20 @@ t.test('a drain or a removal never makes the view short', async (t) => {
     t.equal(chain.run({ $case, value: { id: 'c', ...anyView } }), 'LAST_SERVING');
 });
 
+t.test(
+  'a short view admits a node that has all that its source knows to be committed',
+  async (t) => {
+    const chain = new Chain('a b c', 'd e');
+    for (const id of ['d', 'e']) chain.join(id);
+    for (const id of ['e', 'd']) chain.restart(id);
+    t.match(chain.change('evict', 'c'), /^ab 3/);
+    // The old tail has told its last commit to the head alone.
+    const unaware = { b: { watermark: { generation: 1, index: 104 } } };
+    t.equal(chain.leader({ a: 105, b: 105, d: 103 }, unaware).look(), '');
+    t.match(chain.leader({ a: 105, b: 105, d: 104 }, unaware).look(), 'startSync d');
+  },
+);
+
 t.test('a short view admits a drained node', async (t) => {
   const chain = new Chain('a b', 'c');
   chain.run({ $case: 'drainMember', value: { id: 'c', ...anyView } });

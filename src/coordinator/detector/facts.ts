@@ -68,10 +68,14 @@ export class Facts {
     return this.beatOf(member)?.last ?? nothing;
   }
 
-  /** Committed entries that the node lacks. All nodes follow one log, so the one that lacks fewer entries lacks fewer bytes. */
+  /**
+   * Committed entries that the node lacks, and that any member could feed it: the tail of a short view may never learn of the last commit.
+   * All nodes follow one log, so the one that lacks fewer entries lacks fewer bytes.
+   */
   lagOf(member: Member): number {
-    const committed = this.serving.map((m) => this.beatOf(m)?.watermark?.index ?? 0);
-    return Math.max(0, Math.max(0, ...committed) - this.lastOf(member).index);
+    const committed = this.serving.flatMap((m) => this.beatOf(m)?.watermark?.index ?? []);
+    if (committed.length === 0) return 0;
+    return Math.max(0, Math.min(...committed) - this.lastOf(member).index);
   }
 
   /** Could the node join without a copy? Under writes it always lacks a few entries, and in a short view it can't confirm R33. */

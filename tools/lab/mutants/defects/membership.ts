@@ -142,6 +142,13 @@ export const membership: readonly Mutant[] = [
     "kind !== 'behind'",
   ),
   one(
+    'followers: a node waits for a commit that its source does not know',
+    'R9',
+    'coordinator/detector/facts.ts',
+    'Math.min(...committed)',
+    'Math.max(...committed)',
+  ),
+  one(
     'followers: a part of a snapshot counts as current',
     'R9',
     'coordinator/detector/facts.ts',
