@@ -37,6 +37,8 @@ export function withExactNumbers(
   const rounded = roundedAmong(all);
   const written = literalsIn(next);
   const values = new Map(written.map(({ path, value }) => [path, value]));
+  const isInPlace = ({ path, text, value }: Literal): boolean =>
+    own.get(path)?.text === text && values.get(path) === value;
   let result = '';
   let copied = 0;
   for (const { path, text, start, value } of written) {
@@ -44,8 +46,8 @@ export function withExactNumbers(
     const source = rounded.get(value);
     const isLarge = Math.abs(value) > Number.MAX_SAFE_INTEGER;
     const stays = old?.value === value;
-    // An ordinary number, such as 1, may be new although a stored fraction rounds to it.
-    const mayBeMoved = source && (isLarge || values.get(source.literal.path) !== value);
+    // An ordinary integer, such as 1, may be new although a stored fraction rounds to it, if that fraction is still in its place.
+    const mayBeMoved = source && !(Number.isSafeInteger(value) && isInPlace(source.literal));
     if (
       source &&
       ((source.isAmbiguous && (stays || isLarge)) || (mayBeMoved && !isLarge && !stays))

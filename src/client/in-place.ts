@@ -22,6 +22,21 @@ function kindOf(value: unknown): string {
   return Array.isArray(value) ? 'array' : 'object';
 }
 
+/** Could this be what a change in place returns: the items that an array has lost, or an object within the value? */
+function mayBePart(result: unknown, value: unknown): boolean {
+  if (result === value || value instanceof Uint8Array) return false;
+  if (Array.isArray(result) && Array.isArray(value)) {
+    const kept = new Set(value);
+    return result.length + value.length > 0 && !result.some((item) => kept.has(item));
+  }
+  const within = new Set([value]);
+  for (const each of within) {
+    for (const inner of Object.values(each as object))
+      if (kindOf(inner) !== 'primitive' && !ArrayBuffer.isView(inner)) within.add(inner);
+  }
+  return within.has(result);
+}
+
 /**
  * Call this before a function of `modify` gets the value. The returned check takes the function's result, and says which slip
  * would lose data; undefined: none.
@@ -30,12 +45,13 @@ export function watchForSlips(value: unknown): (result: unknown) => string | und
   const before = snapshotOf(value);
   return (result) => {
     const kind = kindOf(value);
-    if (kind === 'primitive' || kindOf(result) === kind) return undefined;
+    if (kind === 'primitive' || (kindOf(result) === kind && !mayBePart(result, value)))
+      return undefined;
     // `(account) => account.balance >= 5 && { … }`
     if (result === false)
       return 'returned false in place of an object: return nothing to change nothing';
     if (typeof result === 'symbol' || snapshotOf(value) === before) return undefined;
-    // `(account) => { account.balance -= 5; }`, or `(list) => list.push(item)`
+    // `(account) => { account.balance -= 5; }`, `(list) => list.push(item)`, or `(list) => list.splice(0, 1)`
     return 'changed the value in place, and did not return it: return the value to store it';
   };
 }

@@ -546,7 +546,12 @@ export interface ViewChanges<Value> {
   readonly changes: readonly ViewChange<Value>[];
 }
 
-export type ViewChange<Value> = { readonly key: string; readonly error?: KeychainError } & (
+export type ViewChange<Value> = {
+  readonly key: string;
+  readonly error?: KeychainError;
+  readonly time?: KeyChange['time'];
+  readonly author?: KeyChange['author'];
+} & (
   | { readonly deleted: false; readonly value: Value }
   | { readonly deleted: true; readonly value: undefined }
 );

@@ -127,7 +127,17 @@ export const viewSignatures: Signatures<TypedView<unknown>> = {
   key: { args: ['key'], options: ofLifetime, iterates: true },
   modify: clientSignatures.modify,
   update: clientSignatures.update,
-  watch: iteration([], 'key', 'prefix', 'revision', 'puts', 'deletions', 'gather', 'progress'),
+  watch: iteration(
+    [],
+    'key',
+    'prefix',
+    'revision',
+    'puts',
+    'deletions',
+    'gather',
+    'progress',
+    'withAuthor',
+  ),
   live: call([]),
 };
 

@@ -115,14 +115,15 @@ async function changeOf<Value>(
   codec: ViewCodec<Value>,
   change: KeyChange,
 ): Promise<ViewChange<Value>> {
-  const key = codec.nameOf(change.key);
-  if (change.deleted) return { key, deleted: true, value: undefined };
+  const { time, author } = change;
+  const head = { key: codec.nameOf(change.key), ...(time !== undefined && { time, author }) };
+  if (change.deleted) return { ...head, deleted: true, value: undefined };
   try {
-    return { key, deleted: false, value: await codec.decode(change.value, change.key) };
+    return { ...head, deleted: false, value: await codec.decode(change.value, change.key) };
   } catch (thrown) {
     const error = KeychainError.from(thrown);
     return {
-      key,
+      ...head,
       deleted: false,
       error,
       get value(): Value {

@@ -51,6 +51,14 @@ t.test('a number whose digits are not certain is refused with its place', async 
     refused('a.0'),
   );
   t.throws(() => changed('{"a":0.12345678901234567890123}', ({ a }) => ({ b: a })), refused('b'));
+  for (const long of ['{"a":1.234567890123456789012}', '{"a":1.000000000000000000001}']) {
+    const moved = JSON.stringify(JSON.parse(long));
+    t.throws(() => withExactNumbers(moved, undefined, [long]), refused('a'), 'in another key');
+  }
+  t.throws(
+    () => changed('{"a":1.234567890123456789012}', ({ a }) => ({ a, copy: a })),
+    refused('copy'),
+  );
 });
 
 t.test('no integer of 64 bits changes in silence', async (t) => {

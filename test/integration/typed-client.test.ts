@@ -46,6 +46,8 @@ t.test('a slip that would lose data is refused, and names its key', async (t) =>
   for (const slip of [
     () => lists.modify('a', (list) => void list?.push(2)),
     () => lists.modify('a', (list) => list?.push(2) as never),
+    () => lists.modify('a', (list = []) => list.splice(0, 1)),
+    () => lists.modify('a', (list = []) => list.splice(0, 0, 2)),
     () => lists.modify('a', () => false as never),
     () => lists.modify('a', () => [DELETE] as never),
     () => lists.modify(['a', 'b'], ([list]) => [void list?.pop(), []]),
@@ -53,9 +55,34 @@ t.test('a slip that would lose data is refused, and names its key', async (t) =>
     () => client.json('slips/', sets).modify('a', (set) => void set?.add(2)),
     () => client.modify('slips/a', (bytes) => void bytes?.fill(0)),
   ]) {
-    await t.rejects(slip(), refusal('BAD_REQUEST', { key: 'slips/a' }), `${slip}`);
+    await t.rejects(
+      slip() as Promise<unknown>,
+      refusal('BAD_REQUEST', { key: 'slips/a' }),
+      `${slip}`,
+    );
   }
   t.equal((await client.range({ prefix: 'slips/' })).revision, revision);
+
+  const users = client.json<{ profile?: object; name?: string }>('slips/');
+  await users.put('u', { profile: {} });
+  await t.rejects(
+    users.modify('u', (user) => Object.assign(user?.profile ?? {}, { name: 'ann' })),
+    refusal('BAD_REQUEST', { key: 'slips/u' }),
+  );
+  await lists.modify('a', (list = []) => {
+    list.push(2, 3);
+    return list.slice(-2);
+  });
+  t.same(await lists.get('a'), [2, 3], 'a result that is made of the changed value is stored');
+});
+
+t.test('the watch of a view shows authors if it is asked to', async (t) => {
+  const audited = client.json<number>('audited/');
+  const { revision } = await audited.put('a', 1);
+  for await (const { changes } of audited.watch({ revision, withAuthor: true })) {
+    t.match(changes, [{ key: 'a', value: 1, time: Number, author: { address: '127.0.0.1' } }]);
+    break;
+  }
 });
 
 t.test('modify and update keep the numbers of other languages', async (t) => {
