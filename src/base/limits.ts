@@ -23,3 +23,11 @@ export const streamOperationsMax = 4_096;
 /** Leases, and bytes of the keys of one lease: the entry that ends it names them all. */
 export const leasesMax = 200_000;
 export const leaseKeyBytesMax = 4 << 20;
+
+/** Every view carries the zone of each member. */
+const zoneLengthMax = 63;
+export const zoneNames = `1 to ${zoneLengthMax} printable ASCII characters without spaces are wanted`;
+
+export function isZoneName(text: string): boolean {
+  return text.length <= zoneLengthMax && /^[!-~]*$/.test(text);
+}

@@ -10,6 +10,7 @@
  * - 3: `note_servers` and `set_min_copies` in the coordinators' log, and views with a minimum of copies.
  *   `AuthChanged.standby` and `PasswordSalt.bcrypt` in the chain's log; `SnapshotChunk.sealed`.
  * - 4: `Member.is_new`, `Member.nonce` and `EligibleStores.is_reinstated` in views; a minimum of copies for two servers; every waiting
- *   node follows the committed log. `change_etcd_member` in the coordinators' log, and `View.etcd_members`.
+ *   node follows the committed log. `change_etcd_member` in the coordinators' log, and `View.etcd_members`. The witness, surplus
+ *   members and zones (V1 to V4), with their commands.
  */
 export const recordLevelKnown = 4;

@@ -427,8 +427,10 @@ export interface KeychainClient extends AsyncDisposable {
   drainMember(id: string, options?: ChangeOptions): Promise<void>;
   /** `ids` are exactly the serving members, head to tail. */
   reorderChain(ids: readonly string[], options?: ChangeOptions): Promise<void>;
-  /** Spares join until the chain has this many members; 0: spares stay replicas. */
+  /** Keeps this many members in the chain. Further members become spares, which keep their votes; 0: no spare steps in. */
   setChainLength(length: number, options?: ChangeOptions): Promise<void>;
+  /** Only spares of these zones enter the chain, whose members stand in this order; empty: any zone. */
+  setChainZones(zones: readonly string[], options?: ChangeOptions): Promise<void>;
   /** No write is acknowledged before so many members have it; 0: the default, a majority of the servers. */
   setMinCopies(count: number, options?: ChangeOptions): Promise<void>;
   /**

@@ -11,6 +11,7 @@ import {
   RemoveMemberRequest,
   ReorderChainRequest,
   SetChainLengthRequest,
+  SetChainZonesRequest,
   SetMinCopiesRequest,
   CoordinatorService as service,
 } from '../gen/keychaindb/v1/coordinator.js';
@@ -280,6 +281,7 @@ type ChainMethod =
   | 'recoverChain'
   | 'chooseCopy'
   | 'setChainLength'
+  | 'setChainZones'
   | 'setMinCopies';
 
 export function chainMethods(
@@ -340,6 +342,13 @@ export function chainMethods(
         options,
       ),
     chooseCopy: (id, options) => change(service.chooseCopy, ChooseCopyRequest, { id }, options),
+    setChainZones: (zones, options) =>
+      change(
+        service.setChainZones,
+        SetChainZonesRequest,
+        { zones: idsOf(zones, 'zones') },
+        options,
+      ),
     setMinCopies: (count, options) =>
       change(service.setMinCopies, SetMinCopiesRequest, { count }, options),
     setChainLength: (length, options) =>

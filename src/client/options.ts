@@ -104,6 +104,7 @@ export const clientSignatures: Signatures<Omit<KeychainClient, 'json' | 'text'>>
   drainMember: call(['id'], 'expectedEpoch'),
   reorderChain: call(['ids'], 'expectedEpoch'),
   setChainLength: call(['length'], 'expectedEpoch'),
+  setChainZones: call(['zones'], 'expectedEpoch'),
   setMinCopies: call(['copies'], 'expectedEpoch'),
   recoverChain: call(['id', 'lostIds'], 'expectedEpoch'),
   chooseCopy: call(['id'], 'expectedEpoch'),

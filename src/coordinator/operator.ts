@@ -2,9 +2,12 @@ import { filter, firstValueFrom, merge, Observable } from 'rxjs';
 import type { AwakeClock } from '../base/awake-clock.js';
 import { type Clock, pause } from '../base/clock.js';
 import { isReason, KeychainError } from '../base/errors.js';
+import { isZoneName, zoneNames } from '../base/limits.js';
+import { commandLine } from '../base/shell-command.js';
 import type { Timing } from '../base/timing.js';
 import {
   type AddMemberRequest,
+  type AddWitnessRequest,
   type ChangeEtcdMemberRequest,
   type ChooseCopyRequest,
   type DrainMemberRequest,
@@ -14,19 +17,22 @@ import {
   type RemoveMemberRequest,
   type ReorderChainRequest,
   type SetChainLengthRequest,
+  type SetChainZonesRequest,
   type SetMinCopiesRequest,
 } from '../gen/keychaindb/v1/coordinator.js';
 import { levelOfFollowers } from '../model/view.js';
-import type { ProposeOutcome, RaftMember } from '../raft/raft.js';
+import type { ProposeOutcome, RaftMember, RaftStatus } from '../raft/raft.js';
 import { factsOf } from './detector/detector.js';
 import { isTied, whyNotChosen } from './detector/evidence.js';
 import type { Facts } from './detector/facts.js';
+import { hasStandIn } from './detector/leavers.js';
 import { isMember } from './detector/notices.js';
 import { whyTooFewCopies } from './detector/removal.js';
 import { type DetectorState, hasJustStarted } from './detector/state.js';
 import { whyNotRecovered } from './detector/status.js';
 import { chainLengthMax, checkMember, checkNamed, whyFull } from './registry/member-name.js';
 import { levelOfMinCopies } from './registry/min-copies.js';
+import { wrongZones } from './registry/placement.js';
 import { decide } from './registry/registry.js';
 import type { RegistryMachine } from './registry-machine.js';
 import { isLeaderless, noLeaderMs, retried, triesMs } from './retries.js';
@@ -77,8 +83,46 @@ export class Operator {
     await this.#takeOut('removeMember', request, timeoutMs);
   }
 
+  /** V3: if the chain needs the member's copy and a spare is ready, this waits until the spare has joined and the member has left. */
   async drainMember(request: DrainMemberRequest, timeoutMs: number): Promise<void> {
-    await this.#takeOut('drainMember', request, timeoutMs);
+    const { id } = request;
+    const deadline = this.#clock.monotonic() + triesMs(timeoutMs);
+    const isLeaving = (): boolean =>
+      this.#options.registry.state.view.members.some((m) => m.id === id && m.leaving === true);
+    if (!isLeaving()) await this.#takeOut('drainMember', request, timeoutMs);
+    if (!isLeaving()) return;
+    await this.#until(() => !isLeaving(), deadline - this.#clock.monotonic());
+    const { members, others } = this.#options.registry.state.view;
+    if (others.some((m) => m.id === id && m.drained)) return;
+    const keep = commandLine(
+      ['chain', 'add'],
+      [id, members.find((m) => m.id === id)?.address ?? ''],
+    );
+    const message = isLeaving()
+      ? `${id} leaves the chain as soon as a spare has joined it; to keep it: ${keep}`
+      : `${id} was evicted, restarted or added again before a spare had joined`;
+    throw new KeychainError('OUTCOME_UNKNOWN', message);
+  }
+
+  async addWitness(request: AddWitnessRequest, timeoutMs: number): Promise<void> {
+    checkMember(request.id, request.address);
+    if (!isZoneName(request.zone ?? ''))
+      throw new KeychainError('BAD_REQUEST', `zone: ${zoneNames}`, { field: 'zone' });
+    await this.#mustKnowLevel('a witness can join', timeoutMs);
+    const command = { $case: 'addWitness', value: request } as const;
+    this.#mustKeepCopies(command);
+    await this.#command(command, timeoutMs);
+  }
+
+  async setChainZones(request: SetChainZonesRequest, timeoutMs: number): Promise<void> {
+    await this.#learns(request.expectedEpoch, timeoutMs);
+    await this.#mustKnowLevel('zones can be named', timeoutMs);
+    // The registry checks this, too, but the log must not get names of any number and length.
+    const wrong = wrongZones(request.zones, this.#options.registry.state.view);
+    if (wrong !== '') throw new KeychainError('BAD_REQUEST', `zones: ${wrong}`, { field: 'zones' });
+    const command = { $case: 'setChainZones', value: request } as const;
+    this.#mustKeepCopies(command);
+    await this.#command(command, timeoutMs);
   }
 
   async reorderChain(request: ReorderChainRequest, timeoutMs: number): Promise<void> {
@@ -175,13 +219,14 @@ export class Operator {
     await this.#learns(request.expectedEpoch, timeoutMs);
     checkNamed('id', [request.id], this.#options.registry.state.view);
     for (;;) {
-      this.#mustKeepCopies({ $case, value: request });
+      const waitsForSpare = $case === 'drainMember' && this.#waitsForSpare(request);
+      if (!waitsForSpare) this.#mustKeepCopies({ $case, value: request });
       const { epoch } = this.#options.registry.state.view;
       const expectedEpoch = request.expectedEpoch === 0 ? epoch : request.expectedEpoch;
       const remaining = until - this.#clock.monotonic();
       try {
         return await this.#command(
-          { $case, value: { ...request, expectedEpoch } },
+          { $case: waitsForSpare ? 'noteLeaving' : $case, value: { ...request, expectedEpoch } },
           Math.max(1, remaining),
         );
       } catch (error) {
@@ -191,6 +236,19 @@ export class Operator {
         await pause(this.#clock, noLeaderMs);
       }
     }
+  }
+
+  #waitsForSpare(value: DrainMemberRequest): boolean {
+    const facts = this.#facts();
+    const { reason } = decide(facts.registry, { command: { $case: 'drainMember', value } });
+    return reason === 'LAST_SERVING' && facts.view.records >= levelOfFollowers && hasStandIn(facts);
+  }
+
+  async #mustKnowLevel(what: string, timeoutMs: number): Promise<void> {
+    await this.#learns(0, timeoutMs);
+    if (this.#options.registry.state.view.records >= levelOfFollowers) return;
+    const message = `${what} once every server runs 0.6.0 or later: start or upgrade the others first`;
+    throw new KeychainError('VERSION_UNKNOWN', message);
   }
 
   /** Checks use the view that is known here, so a coordinator that is behind first learns the newest view. */
@@ -257,12 +315,16 @@ export class Operator {
       throw new KeychainError(outcome.reason, message);
     }
     const { reason, message } = RegistryResult.decode(outcome.result);
-    await this.#applied(outcome.index, deadline - this.#clock.monotonic());
+    await this.#until(
+      ({ applied }) => applied >= outcome.index,
+      deadline - this.#clock.monotonic(),
+    );
     if (reason !== '') throw new KeychainError(isReason(reason) ? reason : 'INTERNAL', message);
   }
 
-  async #applied(index: number, timeoutMs: number): Promise<void> {
-    const applied$ = this.#options.raft.status$.pipe(filter(({ applied }) => applied >= index));
+  /** Returns when the applied log meets the condition, or the time is up. */
+  async #until(isMet: (status: RaftStatus) => boolean, timeoutMs: number): Promise<void> {
+    const applied$ = this.#options.raft.status$.pipe(filter(isMet));
     const overdue$ = new Observable((to) =>
       this.#clock.after(Math.max(0, timeoutMs), () => to.next(0)),
     );

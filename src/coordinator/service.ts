@@ -51,6 +51,8 @@ export function coordinatorMethods(parts: CoordinatorParts): readonly Method[] {
     change(service.chooseCopy, (request, ms) => operator.chooseCopy(request, ms)),
     change(service.setChainLength, (request, ms) => operator.setChainLength(request, ms)),
     change(service.setMinCopies, (request, ms) => operator.setMinCopies(request, ms)),
+    change(service.setChainZones, (request, ms) => operator.setChainZones(request, ms)),
+    change(service.addWitness, (request, ms) => operator.addWitness(request, ms)),
     change(service.changeEtcdMember, (request, ms) => operator.changeEtcdMember(request, ms)),
     change(service.joinCluster, ({ id, address }, ms) => group.join(id, address, ms)),
     change(service.removeFromCluster, ({ id }, ms) => group.remove(id, ms)),

@@ -62,6 +62,21 @@ export function isReplica({ spare, drained, state }: Member): boolean {
   return spare && !drained && state === MemberState.WAITING;
 }
 
+/** V3: the member is entitled to a vote, and counts for the minimum of copies, even while it stands outside the chain. */
+export function isFullMember({ spare, surplus }: Pick<Member, 'spare' | 'surplus'>): boolean {
+  return !spare || surplus === true;
+}
+
+/** V4: is the member of a zone that the chain is meant to stay in? */
+export function isOfNamedZone({ zones }: View, { zone = '' }: Member): boolean {
+  return zones?.names.includes(zone) ?? true;
+}
+
+/** V4: a spare of another zone stays outside the chain. */
+export function mayEnter(view: View, member: Member): boolean {
+  return !member.spare || isOfNamedZone(view, member);
+}
+
 /** The member serves, or is a replica. */
 export function answersClients(member: Member): boolean {
   return isServing(member) || isReplica(member);

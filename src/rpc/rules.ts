@@ -130,6 +130,8 @@ const rules: ReadonlyMap<string, Rule> = new Map([
   rule(CoordinatorService.chooseCopy, forOperators),
   rule(CoordinatorService.setChainLength, forOperators),
   rule(CoordinatorService.setMinCopies, forOperators),
+  rule(CoordinatorService.setChainZones, forOperators),
+  rule(CoordinatorService.addWitness, forOperators),
   rule(CoordinatorService.changeEtcdMember, forOperators),
   rule(CoordinatorService.joinCluster, forOperators),
   rule(CoordinatorService.removeFromCluster, forOperators),

@@ -33,7 +33,7 @@ export function describeChange(before: View | undefined, after: View): string {
       own.find(({ incarnation }) => incarnation === member.incarnation) ??
       own.find((m) => !isIn(now, m));
     const isSame = was?.state === member.state && was.incarnation === member.incarnation;
-    if (isSame && was.drained === member.drained) continue;
+    if (isSame && placeName(was) === placeName(member)) continue;
     const from = was === undefined ? (own.length > 0 ? 'started again' : 'new') : placeName(was);
     changes.push(`${member.id} ${from} → ${placeName(member)}`);
   }
@@ -41,10 +41,8 @@ export function describeChange(before: View | undefined, after: View): string {
   for (const { id } of now) gone.delete(id);
   for (const id of gone) changes.push(`${id} removed`);
   const isOrdered = before?.members.every((m, place) => after.members[place]?.id === m.id) ?? true;
-  if (changes.length === 0 && before !== undefined && before.length !== after.length) {
-    return `length ${after.length}`;
-  }
   if (changes.length === 0 && !isOrdered) return `order ${describeChain(after)}`;
+  if (before !== undefined) changes.push(...changedSettings(before, after));
   if (before?.minCopies !== after.minCopies) changes.push(`min-copies ${after.minCopies ?? 1}`);
   const isAnnounced = JSON.stringify(before?.etcdMembers) !== JSON.stringify(after.etcdMembers);
   return changes.join(', ') || (isAnnounced ? "etcd's member list" : 'nothing');
@@ -58,8 +56,20 @@ export function describeEviction({
   return evidence === '' ? `evicted (${cause})` : `evicted (${cause}): ${evidence}`;
 }
 
-function placeName({ state, drained }: Member): string {
-  return drained ? `${stateName(state)} drained` : stateName(state);
+function changedSettings(before: View, after: View): readonly string[] {
+  const settingsOf = ({ length, zones, witness, hasManualOrder }: View): readonly string[] => [
+    `length ${length}`,
+    zones === undefined ? 'any zone' : `zones ${zones.names.join(' ')}`,
+    witness === undefined ? 'no witness' : `witness ${witness.id} at ${witness.address}`,
+    hasManualOrder === true ? 'manual order' : 'order by zone',
+  ];
+  const old = settingsOf(before);
+  return settingsOf(after).filter((setting) => !old.includes(setting));
+}
+
+function placeName({ state, drained, leaving, surplus }: Member): string {
+  const marks = [drained && 'drained', leaving && 'leaving', surplus && 'surplus'];
+  return [stateName(state), ...marks.filter(Boolean)].join(' ');
 }
 
 function everyone(view: View | undefined): readonly Member[] {

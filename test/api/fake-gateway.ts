@@ -300,6 +300,11 @@ function changesOf({ changes }: Backend) {
       return Promise.resolve();
     },
     changeEtcdMember: () => Promise.resolve(),
+    addWitness: () => Promise.resolve(),
+    setChainZones({ zones, expectedEpoch }) {
+      changes.push(`zones ${zones.join(' ')}${at(expectedEpoch)}`);
+      return Promise.resolve();
+    },
     setMinCopies({ count, expectedEpoch }) {
       changes.push(`min-copies ${count}${at(expectedEpoch)}`);
       return Promise.resolve();

@@ -158,6 +158,8 @@ const ofCluster: Readonly<Record<string, Rule>> = {
   chooseCopy: ['root', { id: 'nobody' }],
   setChainLength: ['root', {}],
   setMinCopies: ['root', {}],
+  setChainZones: ['root', {}],
+  addWitness: ['root', {}],
   changeEtcdMember: ['root', {}],
   joinCluster: ['root', {}],
   removeFromCluster: ['root', { id: 'nobody' }],

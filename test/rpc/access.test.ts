@@ -177,6 +177,8 @@ const callersOf: Readonly<Record<string, string>> = {
   'Coordinator/ChooseCopy': forOperators,
   'Coordinator/SetChainLength': forOperators,
   'Coordinator/SetMinCopies': forOperators,
+  'Coordinator/SetChainZones': forOperators,
+  'Coordinator/AddWitness': forOperators,
   'Coordinator/ChangeEtcdMember': forOperators,
   'Coordinator/JoinCluster': forOperators,
   'Coordinator/RemoveFromCluster': forOperators,
@@ -255,7 +257,7 @@ const named: ReadonlyMap<string, (id: string) => unknown> = new Map([
 
 t.test('the guard of an address for clients sees all that is left to it', async (t) => {
   const guarded = methods.filter(({ path }) => ruleFor(path)?.isForOperators === true);
-  t.equal(guarded.length, 18);
+  t.equal(guarded.length, 20);
   // The guard asks the chain only about unary calls.
   t.same(
     guarded.filter(({ requestStream, responseStream }) => requestStream || responseStream),

@@ -118,21 +118,23 @@ function coordinatorView(entry: Envelope): EntryView {
       return member(entry, 'add-member', id, rest);
     }
     case 'removeMember':
+    case 'noteLeaving':
     case 'drainMember': {
       const { id, expectedEpoch } = command.value;
       return member(entry, kebab(command.$case), id, epochOf(expectedEpoch));
     }
-    case 'reorderChain': {
-      const { ids, expectedEpoch } = command.value;
-      return plainView(entry, 'reorder-chain', { ids, ...epochOf(expectedEpoch) });
-    }
-    case 'setChainLength': {
-      const { length, expectedEpoch } = command.value;
-      return plainView(entry, 'set-chain-length', { length, ...epochOf(expectedEpoch) });
-    }
+    case 'reorderChain':
+    case 'sortChain':
+    case 'setChainLength':
+    case 'setChainZones':
     case 'setMinCopies': {
-      const { count, expectedEpoch } = command.value;
-      return plainView(entry, 'set-min-copies', { count, ...epochOf(expectedEpoch) });
+      const { expectedEpoch, ...settings } = command.value;
+      return plainView(entry, kebab(command.$case), { ...settings, ...epochOf(expectedEpoch) });
+    }
+    case 'addWitness':
+    case 'noteCopy': {
+      const { id, ...rest } = command.value;
+      return member(entry, kebab(command.$case), id, rest);
     }
     case 'changeEtcdMember': {
       const { id, change } = command.value;

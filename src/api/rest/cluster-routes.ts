@@ -150,6 +150,17 @@ export const clusterRoutes: readonly ApiRoute[] = [
       return done;
     },
   }),
+  route('PUT', '/v1/chain/zones', {
+    says: 'Admit only spares of these zones, and sort the chain in their order; none: any zone',
+    call: verbs.setChainZones,
+    body: closed({ zones: listOf(text), ...expected }),
+    answer: nothing,
+    async run(request) {
+      const body = await request.body();
+      await request.cluster.setChainZones({ ...body, ...epochIn(body) }, request.timeoutMs);
+      return done;
+    },
+  }),
   route('PUT', '/v1/chain/min-copies', {
     says: 'Acknowledge no write before so many members have it; 0: the default',
     call: verbs.setMinCopies,

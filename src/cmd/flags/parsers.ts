@@ -1,5 +1,6 @@
 import { InvalidArgumentError } from 'commander';
 import { endpointOf, isWildcard } from '../../base/address.js';
+import { isZoneName, zoneNames } from '../../base/limits.js';
 import { durationIn, switchIn } from '../../base/typed-values.js';
 import { parseZonedTime } from '../../base/zoned-time.js';
 import { wrongId } from '../../coordinator/registry/member-name.js';
@@ -186,15 +187,10 @@ export function wholeMilliseconds(least: number, most: number): (text: string) =
   return (text) => inRange(Number.isNaN(Number(text)) ? `${millisecondsOf(text)}` : text);
 }
 
-/** Every view carries the zone of each member. */
-const zoneLengthMax = 63;
-
 export function zoneName(text: string): string {
   // Empty means no zone: a pod gets that on a node without the label.
-  if (text.length <= zoneLengthMax && /^[!-~]*$/.test(text)) return text;
-  throw new InvalidArgumentError(
-    `1 to ${zoneLengthMax} printable ASCII characters without spaces are wanted.`,
-  );
+  if (isZoneName(text)) return text;
+  throw new InvalidArgumentError(`${zoneNames}.`);
 }
 
 export function collector(text: string): string {

@@ -1,11 +1,18 @@
 import { commandLine, option } from '../../base/shell-command.js';
 import { promiseMs } from '../../base/timing.js';
 import { type Member, MemberState } from '../../gen/keychaindb/v1/coordinator.js';
-import { isEligible, isFed, isShort, levelOfFollowers, mayReinstate } from '../../model/view.js';
-import { isUnreadable } from './evidence.js';
+import {
+  isEligible,
+  isFed,
+  isShort,
+  levelOfFollowers,
+  mayEnter,
+  mayReinstate,
+} from '../../model/view.js';
 import type { Facts } from './facts.js';
+import { stayingMembers } from './leavers.js';
 import { hasFailed, isBroken, linksTo } from './links.js';
-import { lengthOf, wantedSpares } from './standby.js';
+import { lengthOf, outsideZones, wantedSpares } from './standby.js';
 import { isOfLineage, lacksRoom, readsRecords } from './stores.js';
 
 /*
@@ -37,6 +44,9 @@ const rules = {
     unproven !== undefined &&
     awaited !== undefined &&
     `${awaited.id} is opening its store, which may have the longest log`,
+  // An eligible store has been in the chain, and may be the only one that can make the view full.
+  'other-zone': (node, { view }) =>
+    !mayEnter(view, node) && !isEligible(view, node) && outsideZones(view),
   'not-needed': (node, facts) =>
     node.spare && !isFed(node) && !isWanted(node, facts) && 'a spare: the chain is long enough',
   'no-space': (node, { state, view }) =>
@@ -119,10 +129,9 @@ function isWanted(spare: Member, facts: Facts): boolean {
   return sparesWanted(facts, [spare]).length > 0;
 }
 
-/** A damaged member that can't be evicted, because it is the last one, needs a spare to resync from. */
 function sparesWanted(facts: Facts, nodes = waitingNodes(facts)): readonly Member[] {
   return wantedSpares(
-    facts.serving.filter((m) => !isUnreadable(facts.beatOf(m))),
+    stayingMembers(facts),
     lengthOf(facts.view),
     nodes.filter(({ spare }) => spare),
     {

@@ -10,16 +10,20 @@ import {
   everyoneIn,
   fedOf,
   isServing,
+  isShort,
   levelOfFollowers,
   sameName,
   tailOf,
 } from '../../model/view.js';
 import { isChainFull, mayShareAddress, whyFull } from '../registry/member-name.js';
+import { isSortedByZone } from '../registry/placement.js';
 import { highestIncarnation, type RegistryState } from '../registry/registry-state.js';
 import { nextToJoin, obstaclesOf } from './admission.js';
 import { eviction, type Verdict } from './evictions.js';
 import { Facts } from './facts.js';
-import { awaitsWitness, isOutlived } from './last-copy.js';
+import { awaitsHeartbeat, isOutlived } from './last-copy.js';
+import { dueDrain } from './leavers.js';
+import { settledMs } from './limits.js';
 import { reinstatement } from './reinstatement.js';
 import { type DetectorState, patientTiming } from './state.js';
 import { isFilling } from './stores.js';
@@ -34,7 +38,10 @@ export function detect(facts: Facts): RegistryCommand | undefined {
     newProcess(facts) ??
     verdict('reinstate', reinstatement(facts), facts) ??
     verdict('evict', eviction(facts), facts) ??
-    joinStep(facts)
+    dueDrain(facts) ??
+    joinStep(facts) ??
+    firstCopy(facts) ??
+    dueSort(facts)
   );
 }
 
@@ -82,13 +89,13 @@ export function newProcess(facts: Facts): RegistryCommand | undefined {
       if (holders.some((m) => !mayShareAddress(view) || facts.hears(m))) continue;
       // All members may have died together: then each store that returns may have the longest log.
       const keepsPlace = facts.serving.some((m) => m.id === id) && !isOutlived(facts, beat, since);
-      if (keepsPlace && awaitsWitness(facts, since)) continue;
+      if (keepsPlace && awaitsHeartbeat(facts, since)) continue;
       const nonce = view.records < levelOfFollowers ? undefined : beat.nonce;
       const value = { id, incarnation, storeId, address, keepsPlace, process, zone, nonce };
       return { command: { $case: 'register', value } };
     }
     const isNew = !isKnown && !registry.incarnations.has(id) && whyFull(view) === '';
-    if (beat.join && isNew && !all.some((m) => m.address === address)) {
+    if (beat.join && isNew && ![...all, view.witness].some((m) => m?.address === address)) {
       const spare = beat.spare === true || isChainFull(view);
       return { command: { $case: 'addMember', value: { id, address, spare, expectedEpoch: 0 } } };
     }
@@ -118,6 +125,24 @@ function joinStep(facts: Facts): RegistryCommand | undefined {
   const isDoubted = obstacles.includes('older-source') || obstacles.includes('opening');
   const isReported = fed.state === MemberState.JOINING && report.next === MemberState.SERVING;
   return isReported && mayServe && !isDoubted ? change('promote', fed, facts) : undefined;
+}
+
+/** C1: a surplus member counts for the minimum once it has caught up. */
+function firstCopy({ view, beatOf }: Facts): RegistryCommand | undefined {
+  const member = view.others.find((m) => m.isNew && m.surplus && beatOf(m)?.replica?.current);
+  if (member === undefined) return undefined;
+  const { id, incarnation } = member;
+  return { command: { $case: 'noteCopy', value: { id, incarnation } } };
+}
+
+/** V4: a chain that has settled is sorted by zone. A reorder may renew all leases (R26), so it is not made after each join. */
+function dueSort({ view, state, now, beatOf }: Facts): RegistryCommand | undefined {
+  const { epoch, members, records, hasManualOrder } = view;
+  if (records < levelOfFollowers || hasManualOrder === true || isShort(view)) return undefined;
+  if (now - Math.max(state.viewSince, state.leaderSince) < settledMs) return undefined;
+  const isWell = members.every((m) => isServing(m) && beatOf(m)?.activeEpoch === epoch);
+  if (!isWell || isSortedByZone(view)) return undefined;
+  return { command: { $case: 'sortChain', value: { expectedEpoch: epoch } } };
 }
 
 type Change = NonNullable<ChangeView['change']>['$case'];

@@ -1,16 +1,17 @@
 import { catchUpDetections, promiseMs } from '../../base/timing.js';
 import { type Member, MemberState } from '../../gen/keychaindb/v1/coordinator.js';
-import { everyoneIn, fedOf, isAwaited, isServing, isShort } from '../../model/view.js';
+import { fedOf, isServing, isShort, mayEnter } from '../../model/view.js';
 import { restartEvidence } from '../registry/registry.js';
 import { nextToJoin, obstaclesOf } from './admission.js';
 import { isUnreadable, memberToResync } from './evidence.js';
 import type { Facts } from './facts.js';
 import { isOutlived, isOutlivedByProbe } from './last-copy.js';
-import { doubtedDetections, freeingMs, stuckMsMax, vouchedDetections } from './limits.js';
+import { fullMember, slowMember, stayingMembers } from './leavers.js';
+import { doubtedDetections, stuckMsMax, vouchedDetections } from './limits.js';
 import { severedMember } from './severed.js';
-import { lengthOf, surplusSpare } from './standby.js';
+import { lengthOf, outsideZones, surplusSpare } from './standby.js';
 import { type Heard, hasJustStarted } from './state.js';
-import { fillTogether, lacksRoom } from './stores.js';
+import { fillTogether } from './stores.js';
 
 /* R13: why a member loses its place. */
 
@@ -185,24 +186,19 @@ function stuck({ view, serving, hears, beatOf }: Facts): Finding | undefined {
   return member && { member, evidence: `its disk has synced nothing for ${stuckMs(member)} ms` };
 }
 
-/** It is much slower than its peers (slowness.ts), and no other member is out for that reason. */
 function slow(facts: Facts): Finding | undefined {
-  const { view, state, now } = facts;
-  const member = view.members.findLast((m) => isAwaited(m) && state.slow.isConvicted(m.id, now));
-  const isOut = (m: Member): boolean =>
-    !isAwaited(m) && !m.spare && facts.hears(m) && state.slow.heldMs(m.id, now) > 0;
-  if (member === undefined || !facts.canSpare(member) || everyoneIn(view).some(isOut)) return;
+  const { state, now } = facts;
+  const member = slowMember(facts);
+  if (member === undefined || !facts.canSpare(member)) return undefined;
   const { cause, delayMs, othersMs } = state.slow.findingOf(member.id, now) ?? {};
   const evidence = `${cause}: it needs ${delayMs} ms, and the others at most ${othersMs} (--slow-member-ms)`;
   return { member, evidence };
 }
 
-/** R31: it alone is short of space, and without it the head need not refuse writes. */
 function full(facts: Facts): Finding | undefined {
   const { view, state, now } = facts;
   if (fillTogether(state, view)) state.filledAt = now;
-  if (now - state.filledAt < freeingMs) return undefined;
-  const member = view.members.findLast((m) => facts.hears(m) && lacksRoom(state, m, view));
+  const member = fullMember(facts);
   if (member === undefined || !facts.canSpare(member)) return undefined;
   const { diskFreeBytes = 0 } = facts.beatOf(member)?.vitals ?? {};
   return { member, evidence: `its disk has only ${Math.floor(diskFreeBytes / 2 ** 20)} MiB free` };
@@ -237,10 +233,15 @@ function isReady(node: Member | undefined, facts: Facts): boolean {
   return node !== undefined && facts.isCurrent(node) && !facts.hasFailed(node);
 }
 
-/** R32: a spare leaves a chain that is longer than it should be, once all members work in it. */
-function surplus({ view, serving, beatOf }: Facts): Finding | undefined {
-  const [length, { epoch }] = [lengthOf(view), view];
-  const member = surplusSpare(serving, length);
+/** R32, V4: a spare leaves a chain that is longer than it should be, or is meant for other zones, once all members work in it. */
+function surplus(facts: Facts): Finding | undefined {
+  const { view, serving, beatOf } = facts;
+  const { epoch, minCopies = 1 } = view;
   if (!serving.every((m) => beatOf(m)?.activeEpoch === epoch)) return undefined;
+  const [staying, length] = [stayingMembers(facts), lengthOf(view)];
+  const stranger = serving.find((m) => !mayEnter(view, m));
+  if (stranger !== undefined && staying.length >= minCopies)
+    return { member: stranger, evidence: outsideZones(view) };
+  const member = surplusSpare(staying, length);
   return member && { member, evidence: `a spare, and the chain has its length of ${length}` };
 }

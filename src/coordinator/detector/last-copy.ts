@@ -31,6 +31,6 @@ export function isOutlivedByProbe(facts: Facts, { id }: Member, goneSince: numbe
 }
 
 /** A member has restarted, and nobody has outlived it. Could the next heartbeat of another one still show that? */
-export function awaitsWitness({ view, timing, now }: Facts, restartedAt: number): boolean {
+export function awaitsHeartbeat({ view, timing, now }: Facts, restartedAt: number): boolean {
   return mayServeAlone(view) && now - restartedAt < 2 * timing.heartbeatMs;
 }

@@ -29,6 +29,8 @@ export const vouchedDetections = 5;
 export const doubtedDetections = 3;
 /** Detection times for which a new chain waits for the nodes of all its servers (C1). */
 export const foundingDetections = 5;
+/** Milliseconds for which a view must have lasted before the leader sorts the chain by zone (V4). */
+export const settledMs = 30_000;
 
 /** C5: no member is evicted for slowness or space, and no node is held back, if fewer members than this would serve. */
 export function copiesToKeep({ minCopies = 1 }: View): number {

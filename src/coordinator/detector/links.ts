@@ -86,26 +86,32 @@ export class BadLinks {
     return this.#links.filter(({ weight }) => weight !== 'witness');
   }
 
-  /** The member to evict. In a tie, links that are only witnesses do not count; then it is the one nearer the tail. */
+  /** The member to evict. */
   culprit(): Member | undefined {
+    const { member, isBlocking } = this.suspect() ?? {};
+    const rest = this.#serving.filter((m) => m !== member);
+    const isNeeded =
+      isBlocking && this.stalledMs >= this.#timing.detectionMs && this.#canGoOn(rest);
+    return rest.length >= copiesToKeep(this.#view) || isNeeded ? member : undefined;
+  }
+
+  /** The member that should leave if the chain can do without it. In a tie, links that are only witnesses do not count; then it is the one nearer the tail. */
+  suspect(): { readonly member: Member; readonly isBlocking: boolean } | undefined {
     const causes = this.#causes;
     const causesAt = (m: Member): number => this.#countAt(m, causes);
     const [worst, second] = this.worst.toSorted((a, b) => causesAt(a) - causesAt(b)).reverse();
     if (worst === undefined) return undefined;
+    if (causes.some(({ ends, weight }) => weight === 'blocks' && ends.includes(worst)))
+      return { member: worst, isBlocking: true };
     const rest = this.#serving.filter((m) => m !== worst);
-    const canSpare = rest.length >= copiesToKeep(this.#view);
-    if (!causes.some(({ ends, weight }) => weight === 'blocks' && ends.includes(worst))) {
-      // If all links flap, the machines are probably starved.
-      const isAlone =
-        causes.every(({ ends }) => ends.includes(worst)) && !this.#hasFlappedAmong(rest);
-      const tieMs = tieDetections * this.#timing.detectionMs;
-      const isTie = second !== undefined && causesAt(second) === causesAt(worst);
-      const isDecided = !isTie || causes.some((link) => link.symptomMs >= tieMs);
-      const mayEvict = canSpare && isAlone && this.#timing.slowMemberMs !== 0;
-      return mayEvict && isDecided ? worst : undefined;
-    }
-    const isNeeded = this.stalledMs >= this.#timing.detectionMs && this.#canGoOn(rest);
-    return canSpare || isNeeded ? worst : undefined;
+    // If all links flap, the machines are probably starved.
+    const isAlone =
+      causes.every(({ ends }) => ends.includes(worst)) && !this.#hasFlappedAmong(rest);
+    const tieMs = tieDetections * this.#timing.detectionMs;
+    const isTie = second !== undefined && causesAt(second) === causesAt(worst);
+    const isDecided = !isTie || causes.some((link) => link.symptomMs >= tieMs);
+    const mayEvict = isAlone && this.#timing.slowMemberMs !== 0;
+    return mayEvict && isDecided ? { member: worst, isBlocking: false } : undefined;
   }
 
   /** For people: the bad links of a member. */

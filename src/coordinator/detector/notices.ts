@@ -6,7 +6,7 @@ import {
   MemberState,
   type NodeHeartbeat,
 } from '../../gen/keychaindb/v1/coordinator.js';
-import { isSameStart, isServing } from '../../model/view.js';
+import { isFullMember, isSameStart, isServing } from '../../model/view.js';
 import { whyFull, wrongMember } from '../registry/member-name.js';
 import { highestIncarnation, type RegistryState } from '../registry/registry-state.js';
 import { isSameProcess } from './legacy.js';
@@ -66,7 +66,7 @@ function whyNoSpare(
   { registry: { view }, coordinators }: Known,
   { id, address, spare }: NodeHeartbeat,
 ): string {
-  if (spare !== true || all(view).some((m) => m.id === id && m.spare)) return '';
+  if (spare !== true || all(view).some((m) => m.id === id && !isFullMember(m))) return '';
   // A spare must not keep the vote of its server.
   const remedy = coordinators.some((coordinator) => coordinator.address === address)
     ? `${commandLine(['member', 'remove'], [id])}, then join under a new --id, with an empty --data-dir`

@@ -4,7 +4,7 @@ import { levelOfMinCopies, serversForMinimum } from '../registry/min-copies.js';
 import { foundingDetections } from './limits.js';
 import type { DetectorState, Known } from './state.js';
 
-/* C1: a cluster of servers gets a minimum of copies. A server's node has the address of its coordinator. */
+/* C1: a cluster of servers gets a minimum of copies. A server's node has the address of its coordinator, and so has the witness. */
 
 export function noteServers(known: Known): RegistryCommand | undefined {
   const { ofServers, records } = known.registry.view;
@@ -32,6 +32,6 @@ export function awaitsServers(
 }
 
 function countServers({ registry: { view }, coordinators }: Known): number {
-  const nodes = new Set([...view.members, ...view.others].map(({ address }) => address));
-  return coordinators.filter(({ address }) => nodes.has(address)).length;
+  const servers = new Set([...view.members, ...view.others, view.witness].map((m) => m?.address));
+  return coordinators.filter(({ address }) => servers.has(address)).length;
 }

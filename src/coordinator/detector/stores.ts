@@ -1,5 +1,5 @@
 import type { Member, View } from '../../gen/keychaindb/v1/coordinator.js';
-import { isServing, servingOf } from '../../model/view.js';
+import { isReplica, mayEnter, servingOf } from '../../model/view.js';
 import { copiesToKeep } from './limits.js';
 import type { DetectorState } from './state.js';
 
@@ -15,18 +15,24 @@ export function readsRecords({ heard }: DetectorState, { id }: Member, { records
  * then an eviction would gain nothing.
  */
 export function lacksRoom(state: DetectorState, member: Member, view: View): boolean {
-  const hasPlenty = (m: Member): boolean => isServing(m) && roomShareOf(state, m) >= plenty;
+  const hasPlenty = (m: Member): boolean => roomShareOf(state, m) >= plenty;
   return (
     roomShareOf(state, member) < 1 / 8 &&
-    view.members.filter(hasPlenty).length >= copiesToKeep(view)
+    holdersIn(view).filter(hasPlenty).length >= copiesToKeep(view)
   );
 }
 
 /** Do the disks of the serving members fill together? */
 export function fillTogether(state: DetectorState, view: View): boolean {
-  const serving = servingOf(view);
-  const filling = serving.filter((m) => isFilling(state, m));
-  return filling.length > 0 && serving.length - filling.length < copiesToKeep(view);
+  const holders = holdersIn(view);
+  const filling = holders.filter((m) => isFilling(state, m));
+  return filling.length > 0 && holders.length - filling.length < copiesToKeep(view);
+}
+
+/** The serving members, and the surplus ones that could take their places (V3). */
+function holdersIn(view: View): readonly Member[] {
+  const standIns = view.others.filter((m) => m.surplus && isReplica(m) && mayEnter(view, m));
+  return [...servingOf(view), ...standIns];
 }
 
 export function isFilling(state: DetectorState, member: Member): boolean {

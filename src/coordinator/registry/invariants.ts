@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.js';
 import { type Member, MemberState, type View } from '../../gen/keychaindb/v1/coordinator.js';
-import { isFed, isServing, isShort, servingOf } from '../../model/view.js';
+import { everyoneIn, isFed, isServing, isShort, servingOf } from '../../model/view.js';
 
 /** Invariant 11 of docs/protocol.md: what a view is, and what one change may do to it. */
 export function assertView(before: View, after: View): void {
@@ -17,6 +17,11 @@ export function assertView(before: View, after: View): void {
   );
   check(!members.some((m) => m.drained), 'who is in the chain is not drained');
   check(isShort(after) || after.eligible === undefined, 'only a short view has eligible stores');
+  check(
+    everyoneIn(after).every((m) => m.spare || m.surplus !== true),
+    'a surplus member is a spare',
+  );
+  check(!everyoneIn(after).some(({ id }) => id === after.witness?.id), 'a witness has no node');
   if (epoch === before.epoch) return;
   check(epoch === before.epoch + 1, 'one change, one epoch');
   check(before.members.length === 0 || members.length > 0, 'a chain never loses its last member');

@@ -2,6 +2,7 @@ import { isWildcard } from '../../base/address.js';
 import { KeychainError } from '../../base/errors.js';
 import { idBytesMax } from '../../base/limits.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
+import { isFullMember, nodesOf } from '../../model/view.js';
 
 /** Letters of a host and port. */
 const addressBytesMax = 261;
@@ -59,10 +60,10 @@ export function checkNamed(field: string, ids: readonly string[], view: View): v
   throw new KeychainError('BAD_REQUEST', message, { field });
 }
 
-/** Would a node that joins now be a spare? Members that are down count: they keep their claim to a place. */
-export function isChainFull({ members, others, length }: View): boolean {
-  const full = new Set([...members, ...others].flatMap(({ id, spare }) => (spare ? [] : id)));
-  return length > 0 && full.size >= length;
+/** Would a node that joins now be a replica? Members that are down count: they keep their claim to a place. */
+export function isChainFull(view: View): boolean {
+  const { length, membersAtLength = length } = view;
+  return length > 0 && nodesOf(view).filter(isFullMember).length >= membersAtLength;
 }
 
 /**

@@ -1,11 +1,20 @@
 import type { EligibleStore, View } from '../../gen/keychaindb/v1/coordinator.js';
-import { isShort, levelOfFollowers, nodesOf, servesIn, servingOf } from '../../model/view.js';
+import {
+  isFullMember,
+  isShort,
+  levelOfFollowers,
+  mayEnter,
+  nodesOf,
+  servesIn,
+  servingOf,
+} from '../../model/view.js';
 
 /*
  * The minimum of copies (C1), and the stores that stay eligible while a view is short (C4).
  *
  * Only a full view commits, and each of its SERVING members has every committed entry (R11). So these stores stay complete until the next
  * full view, whether their nodes run or not. By default they are a majority of the members, and every other majority contains one of them.
+ * With a witness they are one fewer, so a majority may have to wait for one of them (V2).
  */
 
 /** The record level from which on every process obeys a minimum. */
@@ -18,7 +27,8 @@ export function serversForMinimum({ records }: View): number {
 
 /** The number of nodes that are meant to serve: the full members, and the spares that the chain's length has room for. */
 export function intendedMembers(view: View, all = nodesOf(view)): number {
-  return Math.max(all.filter(({ spare }) => !spare).length, Math.min(view.length, all.length));
+  const candidates = all.filter((node) => mayEnter(view, node)).length;
+  return Math.max(all.filter(({ spare }) => !spare).length, Math.min(view.length, candidates));
 }
 
 /** The minimum that the view gets as soon as so many members serve. Only an operator's command lowers it. */
@@ -26,11 +36,13 @@ export function targetCopies(view: View): number {
   const { minCopiesOverride, ofServers } = view;
   if (minCopiesOverride !== undefined) return Math.min(minCopiesOverride, intendedMembers(view));
   // A node that has never had a copy can't have lost one, so it does not raise the number that a write needs.
-  const members = intendedMembers(
-    view,
-    nodesOf(view).filter(({ isNew }) => isNew !== true),
-  );
-  return ofServers === true && members >= serversForMinimum(view) ? Math.floor(members / 2) + 1 : 1;
+  const counted = nodesOf(view).filter((node) => node.isNew !== true && mayEnter(view, node));
+  const places = intendedMembers(view, counted);
+  const members = Math.max(places, counted.filter(isFullMember).length);
+  if (ofServers !== true || members < serversForMinimum(view)) return 1;
+  // V2: a witness is one of the majority, and has no copy.
+  const witnesses = view.witness === undefined ? 0 : 1;
+  return Math.min(places, Math.floor((members + witnesses) / 2) + 1 - witnesses);
 }
 
 /** Gives the next view its minimum and its eligible stores. Every change of the view passes through here. */

@@ -63,6 +63,8 @@ export function evolve(state: RegistryState, event: RegistryEvent, at = 0): Regi
   for (const { id, incarnation } of [...view.members, ...view.others]) {
     incarnations.set(id, Math.max(incarnations.get(id) ?? state.forgotten, incarnation));
   }
+  if (view.witness !== undefined)
+    incarnations.set(view.witness.id, highestIncarnation(state, view.witness.id));
   if (registered !== undefined) incarnations.set(registered.id, registered.incarnation);
   const forgotten = forgetRemoved(incarnations, state.forgotten, view);
   const isSameLineage = view.lineage === state.view.lineage;

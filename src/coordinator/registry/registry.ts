@@ -3,6 +3,7 @@ import type { Reason } from '../../base/errors.js';
 import { commandLine, option } from '../../base/shell-command.js';
 import {
   type AddMemberRequest,
+  type AddWitnessRequest,
   type ChangeEtcdMemberRequest,
   type ChangeView,
   type CreateCluster,
@@ -18,21 +19,27 @@ import {
   type RemoveMemberRequest,
   type ReorderChainRequest,
   type SetChainLengthRequest,
+  type SetChainZonesRequest,
   type SetMinCopiesRequest,
+  type SortChain,
   type View,
 } from '../../gen/keychaindb/v1/coordinator.js';
 import {
   etcdMembersOf,
+  everyoneIn,
   isFed,
+  isFullMember,
   isServing,
   isShort,
   levelOfFollowers,
   mayReinstate,
+  nodesOf,
   servingOf,
 } from '../../model/view.js';
 import { changedEtcdMembers, withEtcdMembers } from './etcd-members.js';
 import { mayShareAddress } from './member-name.js';
 import { intendedMembers, withMinCopies } from './min-copies.js';
+import { isSortedByZone, sortedByZone, withSurplus, wrongZones } from './placement.js';
 import {
   highestIncarnation,
   joinProgress,
@@ -68,6 +75,16 @@ export function decide(state: RegistryState, { command }: RegistryCommand): Regi
       return setChainLength(state, command.value);
     case 'setMinCopies':
       return setMinCopies(state, command.value);
+    case 'setChainZones':
+      return setChainZones(state, command.value);
+    case 'addWitness':
+      return addWitness(state, command.value);
+    case 'noteLeaving':
+      return noteLeaving(state, command.value);
+    case 'noteCopy':
+      return noteCopy(state, command.value);
+    case 'sortChain':
+      return sortChain(state, command.value);
     case 'changeEtcdMember':
       return changeEtcdMember(state, command.value);
     case 'noteServers':
@@ -126,17 +143,18 @@ function changed(
   change: Partial<View>,
   registered?: MemberName,
 ): RegistryDecision {
-  const next = withEtcdMembers(
-    view,
-    withMinCopies(view, { ...view, ...change, epoch: view.epoch + 1 }),
-  );
+  const next = withEtcdMembers(view, following(view, change));
   return accepted({ type: 'ViewChanged', view: next, ...(registered && { registered }) });
+}
+
+function following(view: View, change: Partial<View>): View {
+  return withMinCopies(view, withSurplus({ ...view, ...change, epoch: view.epoch + 1 }));
 }
 
 /** C5: a member leaves on request only if enough others serve. */
 function left(state: RegistryState, id: string, change: Partial<View>): RegistryDecision {
   const { view } = state;
-  const next = withMinCopies(view, { ...view, ...change });
+  const next = following(view, change);
   const [{ minCopies = 1 }, { length }] = [next, servingOf(next)];
   if (length >= minCopies || !servingOf(view).some((m) => m.id === id))
     return changed(state, change);
@@ -187,17 +205,18 @@ function addMember(state: RegistryState, command: AddMemberRequest): RegistryDec
   if (known !== undefined && known.address !== address) {
     return refused('MEMBER_EXISTS', `${id} is a member of the chain already, at ${known.address}`);
   }
-  if (known !== undefined && known.spare !== spare) {
+  if (known !== undefined && known.spare !== spare && known.surplus !== true) {
     const what = known.spare ? 'as a spare' : 'and no spare';
     return refused('MEMBER_EXISTS', `${id} is a member already, ${what}: remove it first`);
   }
-  if (known !== undefined && !known.drained) return isSo;
+  if (known !== undefined && !known.drained && known.leaving !== true) return isSo;
   if (isStale(state, expectedEpoch)) return stale(state, expectedEpoch);
-  if (known !== undefined) {
-    const isBack = (m: Member): Member => (m === known ? { ...m, drained: false } : m);
-    return changed(state, { others: others.map(isBack) });
-  }
-  const user = all.find((m) => m.address === address);
+  if (known !== undefined)
+    return replaced(state, known, { ...withoutLeaving(known), drained: false });
+  const { witness } = state.view;
+  if (id === witness?.id)
+    return refused('MEMBER_EXISTS', `${id} is the witness: remove it first, or choose another id`);
+  const user = [...all, witness].find((m) => m?.address === address);
   if (user !== undefined) {
     return refused('ADDRESS_IN_USE', `${address} is the address of member ${user.id}`);
   }
@@ -211,15 +230,47 @@ function addMember(state: RegistryState, command: AddMemberRequest): RegistryDec
   return changed(state, { others: [...others, added] });
 }
 
+function replaced(state: RegistryState, member: Member, next: Member): RegistryDecision {
+  const { members, others } = state.view;
+  const within = (list: readonly Member[]): readonly Member[] =>
+    list.includes(member) ? list.map((m) => (m === member ? next : m)) : list;
+  return changed(state, { members: within(members), others: within(others) });
+}
+
+function withoutLeaving({ leaving: _, ...member }: Member): Member {
+  return member;
+}
+
+/** V1. */
+function addWitness(state: RegistryState, witness: AddWitnessRequest): RegistryDecision {
+  const { id, address, zone } = witness;
+  const { view } = state;
+  const known = view.witness;
+  if (known !== undefined && known.id !== id) {
+    const remove = commandLine(['member', 'remove'], [known.id]);
+    return refused(
+      'MEMBER_EXISTS',
+      `a cluster has one witness, and this has ${known.id}: ${remove}`,
+    );
+  }
+  if (everyoneIn(view).some((m) => m.id === id))
+    return refused(
+      'MEMBER_EXISTS',
+      `${id} is a server with data: remove it first, or give the witness another --id`,
+    );
+  return known?.address === address && known.zone === zone ? isSo : changed(state, { witness });
+}
+
 function removeMember(state: RegistryState, command: RemoveMemberRequest): RegistryDecision {
   const { id, expectedEpoch } = command;
-  const { members, others } = state.view;
-  if (![...members, ...others].some((m) => m.id === id)) {
+  const { members, others, witness } = state.view;
+  if (![...members, ...others, witness].some((m) => m?.id === id)) {
     return state.incarnations.has(id)
       ? isSo
       : refused('MEMBER_NOT_FOUND', `${id} is not a member of the chain`);
   }
   if (isStale(state, expectedEpoch)) return stale(state, expectedEpoch);
+  if (id === witness?.id) return changed(state, { witness: undefined });
   const stays = (m: Member): boolean => m.id !== id;
   return left(state, id, { members: members.filter(stays), others: others.filter(stays) });
 }
@@ -237,9 +288,27 @@ function drainMember(state: RegistryState, command: DrainMemberRequest): Registr
   if (isStale(state, expectedEpoch)) return stale(state, expectedEpoch);
   const drained = others.map((m) => (m === waiting ? { ...m, drained: true } : m));
   if (member !== undefined && waiting === undefined) {
-    drained.push({ ...member, state: MemberState.OFFLINE, drained: true });
+    drained.push({ ...withoutLeaving(member), state: MemberState.OFFLINE, drained: true });
   }
   return left(state, id, { members: members.filter((m) => m !== member), others: drained });
+}
+
+/** V3: the detector lets a spare join, and then drains the member. */
+function noteLeaving(state: RegistryState, command: DrainMemberRequest): RegistryDecision {
+  const { id, expectedEpoch } = command;
+  const member = servingOf(state.view).find((m) => m.id === id);
+  if (member?.leaving === true) return isSo;
+  if (isStale(state, expectedEpoch)) return stale(state, expectedEpoch);
+  if (member === undefined) return refused('MEMBER_NOT_FOUND', `${id} does not serve`);
+  return replaced(state, member, { ...member, leaving: true });
+}
+
+/** C1: a surplus member may never serve, so it counts from when it has caught up. */
+function noteCopy(state: RegistryState, name: MemberName): RegistryDecision {
+  const member = state.view.others.find(isNamed(name));
+  if (member?.isNew !== true) return isSo;
+  const { isNew: _, ...counted } = member;
+  return replaced(state, member, counted);
 }
 
 /**
@@ -255,11 +324,38 @@ function reorderChain(state: RegistryState, command: ReorderChainRequest): Regis
     const order = serving.map((m) => m.id).join(' ');
     return refused('BAD_REQUEST', `ids: ${wrong}; those that serve, head to tail: ${order}`);
   }
-  if (serving.every((m, place) => m.id === ids[place])) return isSo;
+  const { records, hasManualOrder = false } = state.view;
+  const endsSorting =
+    !hasManualOrder && records >= levelOfFollowers && serving.some((m) => m.zone !== undefined);
+  if (!endsSorting && serving.every((m, place) => m.id === ids[place])) return isSo;
   if (isStale(state, expectedEpoch)) return stale(state, expectedEpoch);
   const ordered = ids.flatMap((id) => serving.filter((m) => m.id === id));
   const fed = members.filter(isFed);
-  return changed(state, { members: [...ordered, ...fed] });
+  return changed(state, {
+    members: [...ordered, ...fed],
+    ...(endsSorting && { hasManualOrder: true }),
+  });
+}
+
+/** V4: a reorder that the leader has proposed. */
+function sortChain(state: RegistryState, { expectedEpoch }: SortChain): RegistryDecision {
+  const { view } = state;
+  if (expectedEpoch !== view.epoch) return stale(state, expectedEpoch);
+  if (isSortedByZone(view)) return isSo;
+  return changed(state, { members: [...sortedByZone(view), ...view.members.filter(isFed)] });
+}
+
+/** V4. */
+function setChainZones(state: RegistryState, command: SetChainZonesRequest): RegistryDecision {
+  const { zones: names, expectedEpoch } = command;
+  const { zones, hasManualOrder } = state.view;
+  const isSame = JSON.stringify(zones?.names ?? []) === JSON.stringify(names);
+  if (isSame && hasManualOrder !== true) return isSo;
+  if (isStale(state, expectedEpoch)) return stale(state, expectedEpoch);
+  const wrong = wrongZones(names, state.view);
+  if (wrong !== '') return refused('BAD_REQUEST', `zones: ${wrong}`);
+  const next = names.length === 0 ? undefined : { names };
+  return changed(state, { zones: next, hasManualOrder: undefined });
 }
 
 /** Why these ids are no order of the serving members; '' if they are one. */
@@ -327,17 +423,22 @@ function recoverChain(state: RegistryState, command: RecoverChainRequest): Regis
   return changed(state, {
     ...aloneIn(view, member),
     lineage: view.lineage + 1,
+    ...(view.zones && { zones: undefined }),
     // Record level 0 has neither the field, nor the entry that the head then writes (R27).
     ...(view.records > 0 && { recoveredEpoch: view.epoch + 1 }),
   });
 }
 
-/** Only sets the length. The detector then takes in the members that the chain has room for, one by one. */
+/** The detector then admits and evicts spares, one by one. Below record level 4, full members stay in the chain. */
 function setChainLength(state: RegistryState, command: SetChainLengthRequest): RegistryDecision {
   const { length, expectedEpoch } = command;
-  if (state.view.length === length) return isSo;
+  const { view } = state;
+  const members = nodesOf(view).filter(isFullMember).length;
+  const hasSurplus = view.records >= levelOfFollowers && length > 0 && members > length;
+  const membersAtLength = hasSurplus ? members : undefined;
+  if (view.length === length && view.membersAtLength === membersAtLength) return isSo;
   if (isStale(state, expectedEpoch)) return stale(state, expectedEpoch);
-  return changed(state, { length });
+  return changed(state, { length, membersAtLength });
 }
 
 /** C1: a lower minimum holds at once, and a higher one when so many members serve. */
@@ -347,7 +448,9 @@ function setMinCopies(state: RegistryState, command: SetMinCopiesRequest): Regis
   if (isStale(state, expectedEpoch)) return stale(state, expectedEpoch);
   const most = Math.max(1, intendedMembers(state.view));
   if (count > most) {
-    const message = `count: at most ${most}, the number of members, not ${count}: add members first; 0: the default`;
+    const remedy =
+      state.view.membersAtLength === undefined ? 'add members' : 'raise `chain length`';
+    const message = `count: at most ${most}, the number of members, not ${count}: ${remedy} first; 0: the default`;
     return refused('BAD_REQUEST', message);
   }
   return changed(state, { minCopiesOverride: count === 0 ? undefined : count });
@@ -384,11 +487,15 @@ function register(state: RegistryState, command: RegisterIncarnation): RegistryD
   const process: Member = {
     ...{ id, incarnation, storeId, address, state: MemberState.WAITING, since: 0 },
     // 0: the node does not name its process (base/legacy.ts).
-    drained: known.drained && command.process > 0 && command.process <= known.incarnation,
+    drained:
+      (known.drained || known.leaving === true) &&
+      command.process > 0 &&
+      command.process <= known.incarnation,
     spare: known.spare,
     ...(command.zone !== undefined && { zone: command.zone }),
     ...(command.nonce !== undefined && { nonce: command.nonce }),
     ...(known.isNew === true && { isNew: true }),
+    ...(known.surplus === true && { surplus: true }),
     note: '',
   };
   const isLeft = keepsPlace || isOnlyServing(members, id);

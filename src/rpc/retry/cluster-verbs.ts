@@ -69,6 +69,8 @@ export function retriedVerbs(options: ClusterVerbsOptions) {
     chooseCopy: change(service.chooseCopy),
     setChainLength: change(service.setChainLength),
     setMinCopies: change(service.setMinCopies),
+    setChainZones: change(service.setChainZones),
+    addWitness: change(service.addWitness),
     changeEtcdMember: change(service.changeEtcdMember),
     /** Adds a coordinator. It has no vote until it has caught up. */
     joinCluster: (id: string, address: string, timeoutMs: number) =>

@@ -7,7 +7,7 @@ type Coordinators = Pick<ClusterVerbs, 'members' | 'status' | 'removeMember' | '
 
 /**
  * Removes the node and the coordinator of a server for good. They share an address, but not always a name: after `--replace` the
- * coordinator of s2 is s2-2.
+ * coordinator of s2 is s2-2. The view lists a witness in place of a node.
  *
  * The coordinators check each of the two steps themselves. The node goes first, because a server exits when its coordinator is removed.
  * The majority is also checked before the first step, so that a refusal changes nothing.
@@ -20,7 +20,7 @@ export async function removeServer(
 ): Promise<void> {
   const view = await cluster.members(timeoutMs);
   const { coordinators } = await cluster.status(timeoutMs);
-  const nodes = [...view.others, ...view.members];
+  const nodes = [...view.others, ...view.members, ...(view.witness ? [view.witness] : [])];
   const address = [...nodes, ...coordinators].find((role) => role.id === id)?.address;
   if (address === undefined) {
     const ids = [...new Set(nodes.map((node) => node.id))].sort().join(', ');

@@ -132,7 +132,15 @@ export interface Member {
     | boolean
     | undefined;
   /** As NodeHeartbeat's. From record level 4 on. */
-  readonly nonce?: Uint8Array | undefined;
+  readonly nonce?:
+    | Uint8Array
+    | undefined;
+  /** A full member that the chain's length has made a spare. It keeps its vote, and counts for the minimum (V3). From record level 4 on. */
+  readonly surplus?:
+    | boolean
+    | undefined;
+  /** It is drained as soon as a spare has joined (V3). From record level 4 on. */
+  readonly leaving?: boolean | undefined;
 }
 
 /** The chain's membership, decided in Raft, one change per epoch. */
@@ -186,7 +194,34 @@ export interface View {
     | EligibleStores
     | undefined;
   /** Absent: etcd's API has announced no member. From record level 4 on. */
-  readonly etcdMembers?: EtcdMembers | undefined;
+  readonly etcdMembers?:
+    | EtcdMembers
+    | undefined;
+  /** The fields below exist from record level 4 on. */
+  readonly witness?:
+    | Witness
+    | undefined;
+  /** The number of full members when a length below it was set (V3). Absent: no member is surplus. */
+  readonly membersAtLength?:
+    | number
+    | undefined;
+  /** Only spares of these zones enter the chain, whose members stand in this order (V4). Absent: any zone. */
+  readonly zones?:
+    | Zones
+    | undefined;
+  /** An operator has ordered the chain, so the leader does not sort it by zone (V4). */
+  readonly hasManualOrder?: boolean | undefined;
+}
+
+/** A server that votes, and has no node (V1). */
+export interface Witness {
+  readonly id: string;
+  readonly address: string;
+  readonly zone?: string | undefined;
+}
+
+export interface Zones {
+  readonly names: readonly string[];
 }
 
 export interface EtcdMembers {
@@ -329,6 +364,27 @@ export interface SetMinCopiesRequest {
 export interface SetMinCopiesResponse {
 }
 
+/** Also lets the leader sort the chain again after ReorderChain. */
+export interface SetChainZonesRequest {
+  /** Head first. Empty: any zone. */
+  readonly zones: readonly string[];
+  /** As AddMemberRequest's. */
+  readonly expectedEpoch: number;
+}
+
+export interface SetChainZonesResponse {
+}
+
+/** A witness sends this itself, also when its address or zone has changed. RemoveMember removes it. */
+export interface AddWitnessRequest {
+  readonly id: string;
+  readonly address: string;
+  readonly zone?: string | undefined;
+}
+
+export interface AddWitnessResponse {
+}
+
 /** For etcd's API. A repeated request changes nothing. */
 export interface ChangeEtcdMemberRequest {
   /** As EtcdMember's. */
@@ -379,6 +435,11 @@ export interface TransferLeadershipResponse {
 }
 
 export interface ChainStatusRequest {
+  /**
+   * For the case that no coordinator answers: a server answers from the view that its node has stored (V5). Coordinators, separate
+   * proxies and releases before 0.6.0 ignore it.
+   */
+  readonly stored?: boolean | undefined;
 }
 
 /** As the coordinator that answers hears the nodes now; it need not know of a leader. */
@@ -399,6 +460,13 @@ export interface ChainStatusResponse {
   readonly strangers: readonly Stranger[];
   /** Of the last hour, oldest first. Releases before 0.6.0 send none. */
   readonly evictions: readonly Eviction[];
+  /** Set in an answer from a stored view, in which only the node of the server that answers is heard. */
+  readonly stored?: StoredCoordinators | undefined;
+}
+
+export interface StoredCoordinators {
+  /** host:port, as they were announced last. */
+  readonly addresses: readonly string[];
 }
 
 /** A member has lost its place in the chain, and no operator has asked for that (R13). */
@@ -918,9 +986,24 @@ export interface RegistryCommand {
     { readonly $case: "noteServers"; readonly value: NoteServers }
     | { readonly $case: "setMinCopies"; readonly value: SetMinCopiesRequest }
     | //
-    /** Only in a log whose view has records >= 4. */
+    /** From here on, only in a log whose view has records >= 4. */
     { readonly $case: "changeEtcdMember"; readonly value: ChangeEtcdMemberRequest }
+    | { readonly $case: "setChainZones"; readonly value: SetChainZonesRequest }
+    | { readonly $case: "addWitness"; readonly value: AddWitnessRequest }
+    | //
+    /** Sets Member.leaving. */
+    { readonly $case: "noteLeaving"; readonly value: DrainMemberRequest }
+    | //
+    /** A surplus member that has never served has a current copy. Clears Member.is_new. */
+    { readonly $case: "noteCopy"; readonly value: MemberName }
+    | { readonly $case: "sortChain"; readonly value: SortChain }
     | undefined;
+}
+
+/** Orders the SERVING members by zone (V4). */
+export interface SortChain {
+  /** As ChangeView's. */
+  readonly expectedEpoch: number;
 }
 
 /** Sets View.of_servers. */
@@ -1066,6 +1149,8 @@ function createBaseMember(): Member {
     zone: undefined,
     isNew: undefined,
     nonce: undefined,
+    surplus: undefined,
+    leaving: undefined,
   };
 }
 
@@ -1106,6 +1191,12 @@ export const Member: MessageFns<Member> = {
     }
     if (message.nonce !== undefined) {
       writer.bytes(106, message.nonce);
+    }
+    if (message.surplus !== undefined) {
+      writer.bool(112, message.surplus);
+    }
+    if (message.leaving !== undefined) {
+      writer.bool(120, message.leaving);
     }
     return writer;
   },
@@ -1219,6 +1310,22 @@ export const Member: MessageFns<Member> = {
             message.nonce = reader.bytes();
             continue;
           }
+          case 14: {
+            if (tag !== 112) {
+              break;
+            }
+
+            message.surplus = reader.bool();
+            continue;
+          }
+          case 15: {
+            if (tag !== 120) {
+              break;
+            }
+
+            message.leaving = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1251,6 +1358,10 @@ function createBaseView(): View {
     ofServers: undefined,
     eligible: undefined,
     etcdMembers: undefined,
+    witness: undefined,
+    membersAtLength: undefined,
+    zones: undefined,
+    hasManualOrder: undefined,
   };
 }
 
@@ -1306,6 +1417,18 @@ export const View: MessageFns<View> = {
     }
     if (message.etcdMembers !== undefined) {
       EtcdMembers.encode(message.etcdMembers, writer.fork(242)).join();
+    }
+    if (message.witness !== undefined) {
+      Witness.encode(message.witness, writer.fork(250)).join();
+    }
+    if (message.membersAtLength !== undefined) {
+      writer.uint32(256, message.membersAtLength);
+    }
+    if (message.zones !== undefined) {
+      Zones.encode(message.zones, writer.fork(266)).join();
+    }
+    if (message.hasManualOrder !== undefined) {
+      writer.bool(272, message.hasManualOrder);
     }
     return writer;
   },
@@ -1457,6 +1580,152 @@ export const View: MessageFns<View> = {
             }
 
             message.etcdMembers = EtcdMembers.decode(reader, reader.uint32());
+            continue;
+          }
+          case 31: {
+            if (tag !== 250) {
+              break;
+            }
+
+            message.witness = Witness.decode(reader, reader.uint32());
+            continue;
+          }
+          case 32: {
+            if (tag !== 256) {
+              break;
+            }
+
+            message.membersAtLength = reader.uint32();
+            continue;
+          }
+          case 33: {
+            if (tag !== 266) {
+              break;
+            }
+
+            message.zones = Zones.decode(reader, reader.uint32());
+            continue;
+          }
+          case 34: {
+            if (tag !== 272) {
+              break;
+            }
+
+            message.hasManualOrder = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseWitness(): Witness {
+  return { id: "", address: "", zone: undefined };
+}
+
+export const Witness: MessageFns<Witness> = {
+  encode(message: Witness, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.string(10, message.id);
+    }
+    if (message.address !== "") {
+      writer.string(18, message.address);
+    }
+    if (message.zone !== undefined) {
+      writer.string(26, message.zone);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Witness {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseWitness() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.zone = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseZones(): Zones {
+  return { names: [] };
+}
+
+export const Zones: MessageFns<Zones> = {
+  encode(message: Zones, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.names) {
+      writer.string(10, v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Zones {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseZones() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.names.push(reader.string());
             continue;
           }
         }
@@ -2719,6 +2988,201 @@ export const SetMinCopiesResponse: MessageFns<SetMinCopiesResponse> = {
   },
 };
 
+function createBaseSetChainZonesRequest(): SetChainZonesRequest {
+  return { zones: [], expectedEpoch: 0 };
+}
+
+export const SetChainZonesRequest: MessageFns<SetChainZonesRequest> = {
+  encode(message: SetChainZonesRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.zones) {
+      writer.string(10, v!);
+    }
+    if (message.expectedEpoch !== 0) {
+      writer.uint64(16, message.expectedEpoch);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SetChainZonesRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSetChainZonesRequest() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.zones.push(reader.string());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.expectedEpoch = reader.uint64Number();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseSetChainZonesResponse(): SetChainZonesResponse {
+  return {};
+}
+
+export const SetChainZonesResponse: MessageFns<SetChainZonesResponse> = {
+  encode(_: SetChainZonesResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SetChainZonesResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSetChainZonesResponse() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseAddWitnessRequest(): AddWitnessRequest {
+  return { id: "", address: "", zone: undefined };
+}
+
+export const AddWitnessRequest: MessageFns<AddWitnessRequest> = {
+  encode(message: AddWitnessRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.string(10, message.id);
+    }
+    if (message.address !== "") {
+      writer.string(18, message.address);
+    }
+    if (message.zone !== undefined) {
+      writer.string(26, message.zone);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AddWitnessRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAddWitnessRequest() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.zone = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseAddWitnessResponse(): AddWitnessResponse {
+  return {};
+}
+
+export const AddWitnessResponse: MessageFns<AddWitnessResponse> = {
+  encode(_: AddWitnessResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AddWitnessResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAddWitnessResponse() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 function createBaseChangeEtcdMemberRequest(): ChangeEtcdMemberRequest {
   return { id: "", node: "", change: undefined };
 }
@@ -3180,11 +3644,14 @@ export const TransferLeadershipResponse: MessageFns<TransferLeadershipResponse> 
 };
 
 function createBaseChainStatusRequest(): ChainStatusRequest {
-  return {};
+  return { stored: undefined };
 }
 
 export const ChainStatusRequest: MessageFns<ChainStatusRequest> = {
-  encode(_: ChainStatusRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+  encode(message: ChainStatusRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.stored !== undefined) {
+      writer.bool(8, message.stored);
+    }
     return writer;
   },
 
@@ -3201,6 +3668,14 @@ export const ChainStatusRequest: MessageFns<ChainStatusRequest> = {
       while (reader.pos < end) {
         const tag = reader.uint32();
         switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.stored = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3215,7 +3690,15 @@ export const ChainStatusRequest: MessageFns<ChainStatusRequest> = {
 };
 
 function createBaseChainStatusResponse(): ChainStatusResponse {
-  return { view: undefined, nodes: [], refused: [], clientAuthUnset: undefined, strangers: [], evictions: [] };
+  return {
+    view: undefined,
+    nodes: [],
+    refused: [],
+    clientAuthUnset: undefined,
+    strangers: [],
+    evictions: [],
+    stored: undefined,
+  };
 }
 
 export const ChainStatusResponse: MessageFns<ChainStatusResponse> = {
@@ -3237,6 +3720,9 @@ export const ChainStatusResponse: MessageFns<ChainStatusResponse> = {
     }
     for (const v of message.evictions) {
       Eviction.encode(v!, writer.fork(90)).join();
+    }
+    if (message.stored !== undefined) {
+      StoredCoordinators.encode(message.stored, writer.fork(98)).join();
     }
     return writer;
   },
@@ -3300,6 +3786,60 @@ export const ChainStatusResponse: MessageFns<ChainStatusResponse> = {
             }
 
             message.evictions.push(Eviction.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.stored = StoredCoordinators.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseStoredCoordinators(): StoredCoordinators {
+  return { addresses: [] };
+}
+
+export const StoredCoordinators: MessageFns<StoredCoordinators> = {
+  encode(message: StoredCoordinators, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.addresses) {
+      writer.string(10, v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StoredCoordinators {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStoredCoordinators() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.addresses.push(reader.string());
             continue;
           }
         }
@@ -6670,6 +7210,21 @@ export const RegistryCommand: MessageFns<RegistryCommand> = {
       case "changeEtcdMember":
         ChangeEtcdMemberRequest.encode(message.command.value, writer.fork(114)).join();
         break;
+      case "setChainZones":
+        SetChainZonesRequest.encode(message.command.value, writer.fork(122)).join();
+        break;
+      case "addWitness":
+        AddWitnessRequest.encode(message.command.value, writer.fork(130)).join();
+        break;
+      case "noteLeaving":
+        DrainMemberRequest.encode(message.command.value, writer.fork(138)).join();
+        break;
+      case "noteCopy":
+        MemberName.encode(message.command.value, writer.fork(146)).join();
+        break;
+      case "sortChain":
+        SortChain.encode(message.command.value, writer.fork(154)).join();
+        break;
     }
     return writer;
   },
@@ -6800,6 +7355,92 @@ export const RegistryCommand: MessageFns<RegistryCommand> = {
               $case: "changeEtcdMember",
               value: ChangeEtcdMemberRequest.decode(reader, reader.uint32()),
             };
+            continue;
+          }
+          case 15: {
+            if (tag !== 122) {
+              break;
+            }
+
+            message.command = { $case: "setChainZones", value: SetChainZonesRequest.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 16: {
+            if (tag !== 130) {
+              break;
+            }
+
+            message.command = { $case: "addWitness", value: AddWitnessRequest.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 17: {
+            if (tag !== 138) {
+              break;
+            }
+
+            message.command = { $case: "noteLeaving", value: DrainMemberRequest.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 18: {
+            if (tag !== 146) {
+              break;
+            }
+
+            message.command = { $case: "noteCopy", value: MemberName.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 19: {
+            if (tag !== 154) {
+              break;
+            }
+
+            message.command = { $case: "sortChain", value: SortChain.decode(reader, reader.uint32()) };
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseSortChain(): SortChain {
+  return { expectedEpoch: 0 };
+}
+
+export const SortChain: MessageFns<SortChain> = {
+  encode(message: SortChain, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.expectedEpoch !== 0) {
+      writer.uint64(8, message.expectedEpoch);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SortChain {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSortChain() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.expectedEpoch = reader.uint64Number();
             continue;
           }
         }
@@ -7931,6 +8572,25 @@ export const CoordinatorService = {
       encoded(SetMinCopiesResponse, value),
     responseDeserialize: (value: Buffer): SetMinCopiesResponse => SetMinCopiesResponse.decode(value),
   },
+  setChainZones: {
+    path: "/keychaindb.v1.Coordinator/SetChainZones" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: SetChainZonesRequest): Buffer => encoded(SetChainZonesRequest, value),
+    requestDeserialize: (value: Buffer): SetChainZonesRequest => SetChainZonesRequest.decode(value),
+    responseSerialize: (value: SetChainZonesResponse): Buffer =>
+      encoded(SetChainZonesResponse, value),
+    responseDeserialize: (value: Buffer): SetChainZonesResponse => SetChainZonesResponse.decode(value),
+  },
+  addWitness: {
+    path: "/keychaindb.v1.Coordinator/AddWitness" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: AddWitnessRequest): Buffer => encoded(AddWitnessRequest, value),
+    requestDeserialize: (value: Buffer): AddWitnessRequest => AddWitnessRequest.decode(value),
+    responseSerialize: (value: AddWitnessResponse): Buffer => encoded(AddWitnessResponse, value),
+    responseDeserialize: (value: Buffer): AddWitnessResponse => AddWitnessResponse.decode(value),
+  },
   changeEtcdMember: {
     path: "/keychaindb.v1.Coordinator/ChangeEtcdMember" as const,
     requestStream: false as const,
@@ -8035,6 +8695,8 @@ export interface CoordinatorServer extends UntypedServiceImplementation {
   chooseCopy: handleUnaryCall<ChooseCopyRequest, ChooseCopyResponse>;
   setChainLength: handleUnaryCall<SetChainLengthRequest, SetChainLengthResponse>;
   setMinCopies: handleUnaryCall<SetMinCopiesRequest, SetMinCopiesResponse>;
+  setChainZones: handleUnaryCall<SetChainZonesRequest, SetChainZonesResponse>;
+  addWitness: handleUnaryCall<AddWitnessRequest, AddWitnessResponse>;
   changeEtcdMember: handleUnaryCall<ChangeEtcdMemberRequest, ChangeEtcdMemberResponse>;
   joinCluster: handleUnaryCall<JoinClusterRequest, JoinClusterResponse>;
   removeFromCluster: handleUnaryCall<RemoveFromClusterRequest, RemoveFromClusterResponse>;
@@ -8183,6 +8845,36 @@ export interface CoordinatorClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: SetMinCopiesResponse) => void,
+  ): ClientUnaryCall;
+  setChainZones(
+    request: SetChainZonesRequest,
+    callback: (error: ServiceError | null, response: SetChainZonesResponse) => void,
+  ): ClientUnaryCall;
+  setChainZones(
+    request: SetChainZonesRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: SetChainZonesResponse) => void,
+  ): ClientUnaryCall;
+  setChainZones(
+    request: SetChainZonesRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: SetChainZonesResponse) => void,
+  ): ClientUnaryCall;
+  addWitness(
+    request: AddWitnessRequest,
+    callback: (error: ServiceError | null, response: AddWitnessResponse) => void,
+  ): ClientUnaryCall;
+  addWitness(
+    request: AddWitnessRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: AddWitnessResponse) => void,
+  ): ClientUnaryCall;
+  addWitness(
+    request: AddWitnessRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: AddWitnessResponse) => void,
   ): ClientUnaryCall;
   changeEtcdMember(
     request: ChangeEtcdMemberRequest,

@@ -26,9 +26,8 @@ export const coordinator: readonly Mutant[] = [
     'an order is made on any view',
     'R16',
     'coordinator/registry/registry.ts',
-    `  if (serving.every((m, place) => m.id === ids[place])) return isSo;
-  if (isStale(state, expectedEpoch)) return stale(state, expectedEpoch);`,
-    '  if (serving.every((m, place) => m.id === ids[place])) return isSo;',
+    'm.id === ids[place])) return isSo;\n  if (isStale(state, expectedEpoch)) return stale(state, expectedEpoch);',
+    'm.id === ids[place])) return isSo;',
   ),
   {
     name: 'who is drained is taken in at once',
@@ -167,8 +166,8 @@ export const sickMembers: readonly Mutant[] = [
     'slowness: one member may be left',
     'R13, C5',
     'coordinator/detector/evictions.ts',
-    '!facts.canSpare(member) || everyoneIn(view)',
-    'everyoneIn(view)',
+    'slowMember(facts);\n  if (member === undefined || !facts.canSpare(member))',
+    'slowMember(facts);\n  if (member === undefined)',
   ),
   one(
     'slowness: a member on probation joins',
@@ -187,7 +186,7 @@ export const sickMembers: readonly Mutant[] = [
   one(
     'slowness: several members are out',
     'R13',
-    'coordinator/detector/evictions.ts',
+    'coordinator/detector/leavers.ts',
     ' || everyoneIn(view).some(isOut)',
     '',
   ),

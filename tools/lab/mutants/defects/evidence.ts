@@ -159,9 +159,9 @@ export const evidence: readonly Mutant[] = [
   one(
     'a damaged last member gets no spare to resync from',
     'R18',
-    'coordinator/detector/admission.ts',
-    'facts.serving.filter((m) => !isUnreadable(facts.beatOf(m))),',
-    'facts.serving,',
+    'coordinator/detector/leavers.ts',
+    '!isUnreadable(beatOf(m)) && ',
+    '',
   ),
   one(
     'a difference is not narrowed down to its key',

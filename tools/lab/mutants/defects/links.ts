@@ -33,8 +33,8 @@ export const links: readonly Mutant[] = [
     'links: a flapping link makes the view short',
     'N1, C5',
     'coordinator/detector/links.ts',
-    'canSpare && isAlone',
-    'isAlone',
+    'copiesToKeep(this.#view) || isNeeded',
+    'copiesToKeep(this.#view) || isNeeded || !isBlocking',
   ),
   one(
     'links: a node joins without a proof',

@@ -187,8 +187,8 @@ export const membership: readonly Mutant[] = [
     'copies: a new member counts before it has served',
     'C1',
     'coordinator/registry/min-copies.ts',
-    'nodesOf(view).filter(({ isNew }) => isNew !== true)',
-    'nodesOf(view)',
+    'node.isNew !== true && ',
+    '',
   ),
   one(
     'copies: a new member counts after a restart',

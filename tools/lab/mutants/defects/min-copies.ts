@@ -5,8 +5,8 @@ export const minCopies: readonly Mutant[] = [
     'copies: half of the members are enough',
     'C1',
     'coordinator/registry/min-copies.ts',
-    'Math.floor(members / 2) + 1',
-    'Math.floor(members / 2)',
+    'Math.floor((members + witnesses) / 2) + 1',
+    'Math.floor((members + witnesses) / 2)',
   ),
   one(
     'copies: the minimum falls with the serving members',
@@ -138,7 +138,7 @@ export const minCopies: readonly Mutant[] = [
     'copies: an operator removes the last intact store',
     'C5',
     'coordinator/operator.ts',
-    '      this.#mustKeepCopies({ $case, value: request });\n',
+    '      if (!waitsForSpare) this.#mustKeepCopies({ $case, value: request });\n',
     '',
   ),
   one(

@@ -263,7 +263,7 @@ export const log: readonly Mutant[] = [
   one(
     'space: a member gets no time to free its disk',
     'R31',
-    'coordinator/detector/evictions.ts',
+    'coordinator/detector/leavers.ts',
     'if (now - state.filledAt < freeingMs) return undefined;',
     '',
   ),
