@@ -1,6 +1,6 @@
 /*
  * Everything that follows the events of a node. The pipelines run within the turn of the core, in the order of this file, after the event
- * was applied and handed to the log. Effects are no events: they stay plain calls (runtime.ts).
+ * was applied and handed to the log. Effects are no events: they stay plain calls, in the `effects` of each part.
  */
 
 import { filter, map, type Observable, tap } from 'rxjs';
@@ -13,32 +13,20 @@ import { isSampled } from '../rpc/streams/trace-context.js';
 import type { ChainEvent } from './protocol/events.js';
 import type { ChainInput } from './protocol/inputs.js';
 import type { NodeState } from './protocol/state.js';
-import type { Compaction } from './store/compaction.js';
-import type { Installer } from './store/install.js';
-import type { CommitChanges } from './store/node-log.js';
-import type { Links } from './streams/chain-streams.js';
-import type { Peers } from './streams/peers.js';
-import type { Hops, Place } from './telemetry/hops.js';
-import { type NodeTracing, placeIn } from './telemetry/tracing.js';
-import type { Vitals } from './vitals.js';
-import type { Watches } from './watches/watches.js';
+import type { Replication } from './replication.js';
+import type { Serving } from './serving.js';
+import type { Storage } from './storage.js';
+import type { Place } from './telemetry/hops.js';
+import { placeIn } from './telemetry/tracing.js';
 
 type NodeEvents = Events<ChainInput, ChainEvent>;
 
 export interface Followers {
   readonly state: NodeState;
   readonly clock: Clock;
-  readonly changes: CommitChanges;
-  readonly watches: Watches;
-  readonly links: Links;
-  readonly peers: Peers;
-  readonly compaction: Compaction;
-  readonly installer: Installer;
-  readonly hops: Hops;
-  readonly tracing: NodeTracing;
-  readonly vitals: Vitals;
-  /** Stores the committed changes in a later turn. */
-  storeSoon(): void;
+  readonly storage: Storage;
+  readonly replication: Replication;
+  readonly serving: Serving;
 }
 
 export function nodePipelines(
@@ -50,12 +38,14 @@ export function nodePipelines(
 
 /** The store and the watches. */
 function ofData(events: NodeEvents, parts: Followers): readonly Observable<unknown>[] {
-  const { state, clock, changes, watches, compaction, installer } = parts;
+  const { state, clock, storage } = parts;
+  const { changes, compaction, installer } = storage;
+  const { watches } = parts.serving;
   return [
     events.eventsOf('Committed').pipe(
       tap(() => changes.committed(state.ledger, clock.monotonic())),
       filter(() => changes.isFull),
-      tap(() => parts.storeSoon()),
+      tap(() => storage.storeSoon()),
     ),
     events.eventsOf('BlockAppended', 'SnapshotInstalled').pipe(tap(() => watches.appended())),
     events.eventsOf('Committed', 'Synced').pipe(tap(() => watches.committed())),
@@ -69,7 +59,8 @@ function ofData(events: NodeEvents, parts: Followers): readonly Observable<unkno
 
 /** The followers: a successor gets blocks when they are appended, a spare when they are committed. Acknowledgments open their windows. */
 function ofChain(events: NodeEvents, parts: Followers): readonly Observable<unknown>[] {
-  const { state, links, peers } = parts;
+  const { state } = parts;
+  const { links, peers } = parts.replication;
   return [
     events.eventsOf('BlockAppended').pipe(tap(() => links.forward())),
     events.eventsOf('DownAcked').pipe(tap(({ synced }) => links.acked(synced.index))),
@@ -87,7 +78,8 @@ function ofChain(events: NodeEvents, parts: Followers): readonly Observable<unkn
 
 /** Traces, metrics and vitals: when a block reaches each stage, and what changes the view. */
 function ofTelemetry(events: NodeEvents, parts: Followers): readonly Observable<unknown>[] {
-  const { state, clock, hops, tracing, vitals } = parts;
+  const { state, clock } = parts;
+  const { hops, tracing, vitals } = parts.replication;
   return [
     events.eventsOf('BlockAppended').pipe(tap(() => vitals.syncAsked())),
     events.eventsOf('PromiseHeld').pipe(
@@ -118,7 +110,7 @@ function ofTelemetry(events: NodeEvents, parts: Followers): readonly Observable<
 }
 
 function noteAppend(
-  { state, clock, hops, tracing }: Followers,
+  { state, clock, replication: { hops, tracing } }: Followers,
   block: LogBlock,
   input: ChainInput,
 ): void {

@@ -49,7 +49,7 @@ t.test(
       };
       const compaction = new Compaction(parts, compactionDefault);
       const look = async (): Promise<void> => {
-        compaction.look();
+        compaction.tick();
         while (compaction.isRunning) await Promise.resolve();
       };
       await look();
@@ -110,7 +110,7 @@ for (const [name, fill, bytesPerSecond, diskRoomBytes, restsMs, bytesPerSlice = 
     const compaction = new Compaction(parts, compactionDefault);
     const run = async () => {
       compaction.dropped();
-      compaction.look();
+      compaction.tick();
       while (compaction.isRunning) await new Promise(setImmediate);
     };
     await run();
@@ -151,7 +151,7 @@ t.test('the rewrite of a large store waits until clients write little', async (t
     now += 10_000;
     state.ledger.bytes += bytes;
     state.kept = { ...state.kept, base: { ...state.kept.base, bytes: state.ledger.bytes } };
-    compaction.look();
+    compaction.tick();
     while (compaction.isRunning) await new Promise(setImmediate);
     return rewrites().length;
   };
@@ -189,7 +189,7 @@ t.test(
     const collectionsAfter = async (sweptBytes: number) => {
       t.capture(versions, 'sweep', () => [sweptBytes]);
       compaction.dropped();
-      compaction.look();
+      compaction.tick();
       while (compaction.isRunning) await new Promise(setImmediate);
       return collections().length;
     };

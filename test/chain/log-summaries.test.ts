@@ -90,7 +90,7 @@ async function compact(seed: number, summaryBytes: number, { beforeStart, fill }
     if (fill === undefined) await compaction.reclaim();
     else {
       state.bounds.entriesMax = (ledger.last.index - state.kept.base.id.index) / fill;
-      compaction.look();
+      compaction.tick();
       while (compaction.isRunning) await new Promise(setImmediate);
     }
     bases.push({ mark: state.kept.base, whole: await readWholeBase(records) });

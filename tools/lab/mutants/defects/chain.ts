@@ -293,9 +293,9 @@ export const chain: readonly Mutant[] = [
   one(
     'the log is dropped through a base that was not stored',
     'R17',
-    'chain/store/compaction.ts',
-    'records.write(recordBase(whole, old?.base, this.#options.chunkBytes), { sync: true });',
-    'void recordBase(whole, old?.base, this.#options.chunkBytes);',
+    'chain/store/checkpointer.ts',
+    'records.write(recordBase(complete, old?.base, this.#options.chunkBytes), { sync: true });',
+    'void recordBase(complete, old?.base, this.#options.chunkBytes);',
   ),
   one(
     'a snapshot is whole before its last chunk',
@@ -499,7 +499,7 @@ export const chain: readonly Mutant[] = [
     'R20',
     'chain/store/compaction.ts',
     'versions.sweep(start.index)',
-    'versions.sweep(this.#ledger.watermark.index)',
+    'versions.sweep(this.#throttle.ledger.watermark.index)',
   ),
   one(
     'the log that a joining member needs is dropped',

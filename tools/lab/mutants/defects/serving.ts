@@ -150,7 +150,7 @@ export const users: readonly Mutant[] = [
   one(
     'any caller can say which user a certificate names',
     'decision 51',
-    'chain/runtime.ts',
+    'chain/serving.ts',
     'wrong ??= whyNotCertified(operation);',
     'void whyNotCertified;',
   ),

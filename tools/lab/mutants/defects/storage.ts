@@ -393,7 +393,7 @@ export const store: readonly Mutant[] = [
   one(
     'store: a base passes the saved index',
     'R17',
-    'chain/store/compaction.ts',
+    'chain/protocol/store-jobs.ts',
     'savedThrough < entry',
     'savedThrough < -entry',
   ),
@@ -701,7 +701,7 @@ export const store: readonly Mutant[] = [
   one(
     'log summaries: a base passes the beginning of history',
     'R20',
-    'chain/store/compaction.ts',
+    'chain/store/checkpointer.ts',
     'end.revision < committed.historyFrom',
     'end.revision < committed.committedRevision',
   ),
@@ -743,14 +743,14 @@ export const store: readonly Mutant[] = [
   one(
     'log summaries: a loaded ledger is trusted',
     'R18',
-    'chain/store/compaction.ts',
+    'chain/store/checkpointer.ts',
     'isInDoubt || this.#unverifiedHash !== undefined',
     'isInDoubt',
   ),
   one(
     'log summaries: a suspect store drops its log unread',
     'R18',
-    'chain/store/compaction.ts',
+    'chain/store/checkpointer.ts',
     'isInDoubt || this.#unverifiedHash',
     '(isInDoubt && false) || this.#unverifiedHash',
   ),
