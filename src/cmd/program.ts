@@ -15,6 +15,7 @@ import {
   serverFlags,
 } from './flags/role-flags.js';
 import { treeOf } from './flags/tree.js';
+import { checkWitnessFlags } from './flags/witness-flags.js';
 import { runTree } from './run.js';
 import { shell } from './shell/shell.js';
 import { print } from './terminal/output.js';
@@ -58,7 +59,10 @@ const server = command('server', {
   logsWarnings: true,
   notes:
     "\nWithout flags it runs one server as etcd does: at localhost:2379, with its data in default.etcd. It also takes etcd's flags.",
-  adapt: acceptEtcdFlags,
+  adapt: (added) => {
+    acceptEtcdFlags(added);
+    checkWitnessFlags(added);
+  },
   async run(_, flags) {
     const { runServer } = await import('./roles.js');
     process.exit(await runServer(flags));

@@ -21,7 +21,7 @@ import type { CoordinatorFlags, NodeFlags, ProxyFlags, ServerFlags } from './fla
 import { type limitFlags, timingOf } from './flags/role-flags.js';
 import { checkOpenAddress } from './flags/tls-flags.js';
 import { archiveOf, beforeFoundingOf } from './host/archive.js';
-import { directories, warnIfReadable } from './host/directories.js';
+import { checkKind, directories, warnIfReadable, witnessDirectory } from './host/directories.js';
 import { checkOwner } from './host/file-owner.js';
 import { checkMemory } from './host/heap-limit.js';
 import { type HostOptions, realHost } from './host/host.js';
@@ -35,29 +35,47 @@ import { Workers } from './workers/workers.js';
 /** With --workers other processes serve the clients. Resolves with the exit code. */
 export async function runServer(flags: ServerFlags): Promise<number> {
   checkOrigin(flags);
-  checkMemory();
+  if (!flags.witness) checkMemory();
   const signal = untilStopped();
   for (;;) {
-    const end = await runServerOnce(flags, signal);
+    const end = await (flags.witness ? runWitnessOnce : runServerOnce)(flags, signal);
     if (end !== 'restart') return end;
   }
 }
 
+function peersOf({ id, peerListen: listen, advertise, cluster, initialCluster }: ServerFlags) {
+  const named = advertise ?? (cluster ?? initialCluster)?.get(id);
+  return { listen, advertise: dialableAddress({ listen, advertise: named }, '--peer-listen') };
+}
+
+async function runWitnessOnce(flags: ServerFlags, signal: StopSignal): Promise<number | 'restart'> {
+  const { id, listen, http, dataDir, cluster, zone } = flags;
+  const peers = peersOf(flags);
+  const host = realHost({ role: 'server', flags });
+  const { log } = host.telemetry;
+  await checkOwner(dataDir);
+  await checkRestore(dataDir);
+  await checkKind(dataDir, true);
+  const dir = witnessDirectory(dataDir);
+  const addresses = { clients: {}, processes: { '--peer-listen': peers.listen } };
+  checkOpenAddress(addresses, flags, { refuses: !(await directories.hasStore(dir)), log });
+  await warnIfReadable(dataDir, log);
+  const coordinator = { ...coordinatorOf(flags), dataDir: dir, cluster };
+  const witness = { zone: zone || undefined, probes: { listen, http } };
+  const config = { id, timing: timingOf(flags), peers, coordinator, witness };
+  return (await serve(config, host, signal)) === 'restart' ? 'restart' : exitCodes.ok;
+}
+
 async function runServerOnce(flags: ServerFlags, signal: StopSignal): Promise<number | 'restart'> {
   const { id, listen, http, peerListen, dataDir } = flags;
-  const advertise = dialableAddress(
-    {
-      listen: peerListen,
-      advertise: flags.advertise ?? (flags.cluster ?? flags.initialCluster)?.get(id),
-    },
-    '--peer-listen',
-  );
+  const { advertise } = peersOf(flags);
   const host = realHost({ role: 'server', flags });
   const { log } = host.telemetry;
   const archive = await archiveOf(flags);
   const beforeFounding = beforeFoundingOf({ ...flags, advertise }, archive, host);
   await checkOwner(dataDir);
   await checkRestore(dataDir, { restoresAgain: flags.archiveRestore !== undefined });
+  await checkKind(dataDir, false);
   const isNew = !(await directories.hasStore((await roleDirectories(dataDir, directories)).node));
   const addresses = {
     clients: { '--listen': listen, '--http': http },

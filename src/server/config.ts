@@ -9,7 +9,7 @@ import type { NodePlace } from '../proxy/routing/state.js';
 import type { RaftOptions } from '../raft/runtime.js';
 import type { StrictFlags } from '../rpc/client-auth.js';
 
-/** What one process runs. A server has all three roles; `keychaindb coordinator`, `node` and `proxy` have one. */
+/** What one process runs. A server has all three roles; a witness and `keychaindb coordinator`, `node` and `proxy` have one. */
 export interface ServerConfig {
   readonly id: string;
   readonly timing: Timing;
@@ -20,6 +20,8 @@ export interface ServerConfig {
   readonly coordinator?: CoordinatorConfig;
   readonly node?: NodeConfig;
   readonly proxy?: ProxyConfig;
+  /** V1: a server without `node` and `proxy`. It needs `coordinator.cluster`, and has its store in `coordinator.dataDir` itself. */
+  readonly witness?: WitnessConfig;
   /** host:port of coordinators, for a process without `coordinator`. */
   readonly coordinators?: readonly string[];
 }
@@ -34,13 +36,21 @@ export interface PeersConfig {
   readonly http?: string | undefined;
 }
 
+export interface WitnessConfig {
+  readonly zone?: string | undefined;
+  /** Where it answers health checks. */
+  readonly probes?: ProbeAddresses;
+}
+
+export type ProbeAddresses = Pick<ProxyConfig, 'listen' | 'http'>;
+
 export interface CoordinatorConfig extends Pick<RaftOptions, 'snapshotEntries' | 'keptEntries'> {
   readonly dataDir: string;
   /** The servers by id (R35). It stands in place of `initialCluster`, `join` and `replace`. */
   readonly cluster?: ReadonlyMap<string, string> | undefined;
   /**
    * Asked when all servers of `cluster` are empty, before this one stores anything. 'restored': it has filled the data directory.
-   * @param isFirst true for one server of the list
+   * @param isFirst true for one server of the list, which is no witness
    */
   readonly beforeFounding?:
     | ((isFirst: boolean) => Promise<'found' | 'restored' | { readonly wait: string }>)

@@ -11,7 +11,7 @@ import type {
   SurvivingCopy,
   Survivor,
 } from '../gen/keychaindb/v1/recovery.js';
-import { everyoneIn, isSurvivor } from '../model/view.js';
+import { everyoneIn, isFullMember, isSurvivor, nodesOf } from '../model/view.js';
 
 /*
  * R36: the decisions of a recovery, as pure functions of what the servers answer.
@@ -115,7 +115,7 @@ export function planRecovery(survey: Survey, planner: string): RecoveryPlan {
   }
   // A process without a name has answered only as a coordinator (recovery-survey.ts).
   const answering = new Set(survivors.flatMap(({ id }) => id || []));
-  const nodes = everyoneIn(newest);
+  const nodes = [...everyoneIn(newest), ...(newest.witness ? [newest.witness] : [])];
   const separate = survivors
     .flatMap(({ group }) => group?.members ?? [])
     .filter(({ address }) => !nodes.some((node) => node.address === address))
@@ -186,7 +186,7 @@ export function checkConfirmed(plan: RecoveryPlan, confirmed: RecoveryPlan): voi
   throw new KeychainError('STALE_EPOCH', `nothing was changed, because ${why}`);
 }
 
-/** The cluster that the kept server founds. The other nodes stay members, so `status` misses them until they return. */
+/** The cluster that the kept server founds. The other nodes and the witness stay members, so `status` misses them until they return. */
 export function foundSuccessor(
   survey: Survey,
   kept: Survivor,
@@ -199,13 +199,19 @@ export function foundSuccessor(
   assert(former !== undefined && kept.copy !== undefined, 'the kept server has a copy');
   const { id, address } = kept;
   const blank = { ...Member.decode(noBytes), since: wall };
-  const others = [...new Map(everyoneIn(former).map((m) => [m.id, m])).values()]
+  const own = nodesOf(former).find((m) => m.id === id);
+  // V3: the cluster goes on in the zone of a replica, so it needs members and votes there.
+  const newZone = own !== undefined && !isFullMember(own) ? own.zone : undefined;
+  const others = nodesOf(former)
     .filter((m) => m.id !== id && m.address !== address)
     .map((m) => ({
       ...blank,
       id: m.id,
       address: m.address,
-      spare: m.spare,
+      zone: m.zone,
+      ...(newZone !== undefined && m.zone === newZone
+        ? { spare: false }
+        : { spare: m.spare, surplus: m.surplus }),
       state: MemberState.OFFLINE,
     }));
   const epoch = former.epoch + epochsAhead;
@@ -233,12 +239,15 @@ export function foundSuccessor(
         ...blank,
         id,
         address,
+        zone: own?.zone,
         incarnation: 1,
         storeId,
         state: MemberState.SERVING,
       },
     ],
     others,
+    // V4: the named zones may be the lost ones.
+    zones: undefined,
   };
   return { view, addresses: [address], group: loneGroup(kept, survivors, former) };
 }

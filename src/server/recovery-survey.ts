@@ -1,6 +1,6 @@
 import { noBytes, toHex } from '../base/bytes.js';
 import { RecoveryService, Survivor } from '../gen/keychaindb/v1/recovery.js';
-import { everyoneIn } from '../model/view.js';
+import { everyoneIn, isFullMember } from '../model/view.js';
 import { TransportError } from '../rpc/network.js';
 import { askStatus } from './admission.js';
 import type { Host } from './host.js';
@@ -52,8 +52,11 @@ export async function unrefused(
 }
 
 function addressesIn({ view, group }: Survivor, withReplicas: boolean): readonly string[] {
-  const nodes = view === undefined ? [] : everyoneIn(view).filter((m) => withReplicas || !m.spare);
-  return [...nodes, ...(group?.members ?? [])].map(({ address }) => address);
+  const nodes =
+    view === undefined ? [] : everyoneIn(view).filter((m) => withReplicas || isFullMember(m));
+  return [...nodes, view?.witness, ...(group?.members ?? [])].flatMap(
+    (each) => each?.address ?? [],
+  );
 }
 
 async function ask(

@@ -4,9 +4,9 @@ import { KeychainError, leaveDamage } from '../base/errors.js';
 import { rememberSeen } from '../chain/store/node-store.js';
 import type { View } from '../gen/keychaindb/v1/coordinator.js';
 import { KVService } from '../gen/keychaindb/v1/kv.js';
-import type { DataFolder } from '../log/directory/data-folder.js';
+import type { Contact, DataFolder } from '../log/directory/data-folder.js';
 import { getChecked } from '../log/engine/record.js';
-import { everyoneIn } from '../model/view.js';
+import { everyoneIn, isFullMember } from '../model/view.js';
 import { type StrictFlags, strictFlagsOf } from '../rpc/client-auth.js';
 import type { OwnCluster } from '../rpc/own-cluster.js';
 import { connectMs, type Dialer } from '../rpc/streams/channel.js';
@@ -14,7 +14,7 @@ import type { Host } from './host.js';
 
 /* R34: what a process stores about its cluster, and how it starts from that without asking anybody. */
 
-/** What the data directory of a node says about its cluster. */
+/** What the data directory of a node or witness says about its cluster. */
 export interface StoredCluster {
   /** Empty if the node has never reached a coordinator. */
   readonly clusterId: Uint8Array;
@@ -23,20 +23,30 @@ export interface StoredCluster {
   /** host:port of the other full members. Among servers these include the coordinators, which may not be stored. */
   readonly members: readonly string[];
   readonly view: View | undefined;
-  readonly isSpare: boolean;
+  /** A replica, which gets no vote. Undefined: the view lacks the node. */
+  readonly isSpare: boolean | undefined;
   readonly strictFlags: StrictFlags;
 }
 
 /** A damaged view counts as absent: the node deals with the damage when it opens its store. */
 export async function storedCluster({ engine, id, contact }: DataFolder): Promise<StoredCluster> {
   const seen = await rememberSeen({ get: (key) => getChecked(engine, key) }).catch(leaveDamage);
+  return clusterIn(seen, id, contact);
+}
+
+export function clusterIn(
+  seen: View | undefined,
+  id: string,
+  contact: Contact | undefined,
+): StoredCluster {
   const all = seen === undefined ? [] : everyoneIn(seen);
+  const own = all.findLast((member) => member.id === id);
   return {
     clusterId: seen?.clusterId ?? (contact ? Buffer.from(contact.clusterId, 'hex') : noBytes),
     coordinators: contact?.coordinators ?? [],
-    members: all.flatMap((member) => (member.spare || member.id === id ? [] : member.address)),
+    members: all.flatMap((each) => (isFullMember(each) && each.id !== id ? each.address : [])),
     view: seen,
-    isSpare: all.some((member) => member.id === id && member.spare),
+    isSpare: own && !isFullMember(own),
     strictFlags: strictFlagsOf(seen),
   };
 }

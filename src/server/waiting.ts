@@ -9,13 +9,13 @@ import { RaftService } from '../gen/keychaindb/v1/raft.js';
 import { ServerService } from '../gen/keychaindb/v1/server.js';
 import type { Caller } from '../log/directory/data-folder.js';
 import type { Listener } from '../net/http/endpoint.js';
-import { healthRoutes } from '../net/http/health.js';
+import { type HealthCheck, healthRoutes } from '../net/http/health.js';
 import { bindRoutes, type Route } from '../net/http/route.js';
 import type { Call } from '../rpc/call.js';
 import type { StrictFlags } from '../rpc/client-auth.js';
 import { saidInHeaders } from '../rpc/handshake.js';
 import { type Definition, type Method, stream, unary } from '../rpc/method.js';
-import type { ProxyConfig } from './config.js';
+import type { ProbeAddresses } from './config.js';
 import type { Host } from './host.js';
 
 /* What operators, clients and peers see of a server that has no place in a cluster. */
@@ -55,16 +55,16 @@ export class WaitReason {
   }
 }
 
-/** Answers at the address for clients: alive, and not ready. */
+/** Answers at the address for clients: alive, and by default not ready. Refuses every request with the reason. */
 export function listenForProbes(
-  { listen, http }: ProxyConfig,
+  { listen, http }: ProbeAddresses,
   reason: Pick<WaitReason, 'text'>,
   host: Host,
+  checks = (): readonly HealthCheck[] => [{ name: 'cluster', failed: reason.text }],
 ): Promise<Listener> {
   const refuse = (): never => {
     throw new KeychainError('NOT_SERVING', reason.text);
   };
-  const checks = () => [{ name: 'cluster', failed: reason.text }];
   // A client could take 404 for a missing key.
   const refusals = (['GET', 'POST', 'PUT', 'DELETE'] as const).flatMap((method) =>
     ['/', '/health', '/v1/', '/v3/'].map(

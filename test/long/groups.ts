@@ -20,6 +20,7 @@ export const groups: Readonly<Record<string, Group>> = {
       'operating-network',
       'operating-recovery',
       'cluster-flag',
+      'witness',
       'member-trim',
       'bootstrap',
       'advice',

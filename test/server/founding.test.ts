@@ -30,7 +30,7 @@ const first = step({}, {}, {});
 const pledged = { pledge: first.type === 'pledge' ? first.clusterId : '' };
 
 t.test('each step of a founding needs all named servers', async (t) => {
-  t.same(step({ token: '' }, {}, {}), { type: 'drawToken' });
+  t.same(step({ token: '' }, {}, {}), { type: 'drawToken', isFirst: true });
   t.match(step({}, {}, { token: '' }), { why: /not ready .*: s3/ });
   t.match(pledged.pledge, /^[0-9a-f]{32}$/);
   t.match(step(pledged, pledged, {}), { why: /not ready .*: s3/ });
@@ -40,7 +40,7 @@ t.test('each step of a founding needs all named servers', async (t) => {
 });
 
 t.test('a token is pledged once', async (t) => {
-  t.same(step(pledged, pledged, { token: 'of a new disk' }), { type: 'drawToken' });
+  t.same(step(pledged, pledged, { token: 'of a new disk' }), { type: 'drawToken', isFirst: true });
   t.match(step({ token: 'new' }, pledged, {}), { why: /not ready .*: s2/ });
   t.match(step({ pledge: 'other' }, { clusterId: pledged.pledge }, {}), { type: 'join' });
 });
@@ -53,6 +53,26 @@ t.test('a server says why it founds nothing', async (t) => {
   t.match(step({}, {}, {}, { isSpare: true }), { why: /--spare founds none/ });
   t.match(step({}, {}, {}, { caller: 's4' }), { why: /s4 belongs to a cluster and calls/ });
   t.match(step({}, {}, {}, { hasListened: false }), { why: /listens for members/ });
+});
+
+t.test('a cluster begins with at most one witness, which restores no backup', async (t) => {
+  const witness = { isWitness: true };
+  t.match(step({}, {}, witness), { type: 'pledge' });
+  t.match(step(witness, {}, witness), {
+    why: /at most one witness, and s1, s3 run with --witness/,
+  });
+  const alone = { list: new Map([['s1', 's1:1']]), answers: new Map() };
+  t.match(step(witness, {}, {}, alone), { why: /a witness has no data/ });
+  t.same(step({ ...witness, token: '' }, {}, {}), { type: 'drawToken', isFirst: false });
+  const ofS2 = (s1: Said) => {
+    const answers = new Map([empty('s1', s1), empty('s3', {})].map((each) => [each.id, each]));
+    return step({ id: 's2', token: '' }, {}, {}, { answers });
+  };
+  t.same(ofS2({}), { type: 'drawToken', isFirst: false });
+  t.same(ofS2(witness), { type: 'drawToken', isFirst: true });
+  const member = { ...witness, clusterId: 'aa' };
+  t.match(step({}, {}, member), { type: 'join', loneWitness: 's3' });
+  t.notOk('loneWitness' in step({}, { clusterId: 'aa' }, member));
 });
 
 t.test('a server joins the one cluster of the named servers', async (t) => {

@@ -2,6 +2,7 @@ import t from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
 import { Member, MemberState, View } from '../../src/gen/keychaindb/v1/coordinator.js';
 import { SurvivingCopy, Survivor } from '../../src/gen/keychaindb/v1/recovery.js';
+import { nodesOf } from '../../src/model/view.js';
 import {
   checkConfirmed,
   foundSuccessor,
@@ -147,4 +148,45 @@ t.test('a plan waits for the former store of a node only if no serving copy answ
   const inTransfer = { ...b, copy: undefined, hasFallback: true };
   t.throws(() => planOf(inTransfer), /b goes back/);
   t.equal(planOf(a, inTransfer).kept, 'a');
+});
+
+t.test('a witness is never kept, tells what it knows, and must be stopped if lost', async (t) => {
+  const withWitness = (epoch: number, serving: string): View => {
+    const view = viewOf(epoch, serving);
+    const others = view.others.filter(({ id }) => id !== 'e');
+    return { ...view, others, witness: { id: 'e', address: 'e:1' } };
+  };
+  const members = group.members.map((m) => (m.id === 'e' ? { ...m, id: 'e-2' } : m));
+  const server = { ...a, view: withWitness(1, 'abcd'), group: { members, removed: ['e'] } };
+  const witness = { ...server, id: 'e', address: 'e:1', coordinator: 'e-2', copy: undefined };
+  t.same(planOf(server).lost, ['b', 'c', 'd', 'e']);
+  t.hasStrict(planOf(witness, server), { kept: 'a', wasServing: true, rejoining: ['e'] });
+  t.same(planOf(witness, server).lost, ['b', 'c', 'd']);
+  t.equal(planOf({ ...witness, view: withWitness(2, 'bc') }, server).wasServing, false);
+  t.throws(() => planOf(witness), /no server that answers has a whole copy/);
+});
+
+t.test('a successor keeps zones and votes, and gives votes to the zone of a replica', async (t) => {
+  const first = viewOf(1, 'a');
+  const places: Record<string, Partial<Member>> = {
+    a: { zone: 'east' },
+    b: { zone: 'east', spare: true, surplus: true },
+    c: { zone: 'west', spare: true },
+    d: { zone: 'west', spare: true },
+    e: { zone: 'east', spare: true },
+  };
+  const placed = (member: Member): Member => ({ ...member, ...places[member.id] });
+  const [members, others] = [first.members.map(placed), first.others.map(placed)];
+  const view = { ...first, members, others, zones: { names: ['east'] } };
+  const successorAt = (kept: Survivor) =>
+    foundSuccessor({ clusterId, answers: [{ ...kept, view }] }, kept, Buffer.from('new'), 0, [])
+      .view;
+  const kindOf = ({ spare, surplus }: Member) => (surplus ? 'surplus' : spare ? 'replica' : 'full');
+  const nodesAt = (kept: Survivor): string =>
+    nodesOf(successorAt(kept))
+      .map((m) => `${m.id} ${m.zone} ${kindOf(m)}`)
+      .join(', ');
+  t.equal(nodesAt(c), 'c west full, a east full, b east surplus, d west full, e east replica');
+  t.equal(nodesAt(b), 'b east full, a east full, c west replica, d west replica, e east replica');
+  t.equal(successorAt(c)?.zones, undefined);
 });

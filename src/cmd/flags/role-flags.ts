@@ -325,6 +325,9 @@ export const serverFlags = {
   ...under('Backup', { ...archiveFlags, ...foundingFlags }),
   ...under('Membership', {
     ...spareFlags,
+    '--witness': {
+      help: 'Only vote, and keep no data. --listen then answers only health checks and metrics. This needs --cluster.',
+    },
     '--advertise <host:port>': {
       help: 'Tell the other servers to connect to this address. The default is the one in --cluster, or else --peer-listen.',
       parse: hostPort,

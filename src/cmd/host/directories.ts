@@ -1,6 +1,7 @@
 import { access, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { systemClock } from '../../base/clock.js';
+import { KeychainError } from '../../base/errors.js';
 import { systemRandom } from '../../base/random.js';
 import {
   checkRoomForCopy,
@@ -70,6 +71,21 @@ async function dropBlank(dir: string): Promise<void> {
   for (const name of ['store', 'high-water']) {
     await rm(join(dir, name), { recursive: true, force: true });
   }
+}
+
+/** The store of a witness has a name of its own, which shows its kind even if it is damaged or emptied. */
+export function witnessDirectory(dataDir: string): string {
+  return join(dataDir, 'witness');
+}
+
+/** V1: rejects with BAD_REQUEST if the data directory is that of a server and the process a witness, or the other way round. */
+export async function checkKind(dataDir: string, isWitness: boolean): Promise<void> {
+  const ofServer = ['', 'node', 'coordinator'].map((role) => join(dataDir, role));
+  const others = isWitness ? ofServer : [witnessDirectory(dataDir)];
+  if (!(await Promise.all(others.map(hasStore))).includes(true)) return;
+  const [found, flag] = isWitness ? ['server', 'without'] : ['witness', 'with'];
+  const message = `the data directory ${dataDir} belongs to a ${found}, and never changes its kind: start it ${flag} --witness, or remove the ${found} (\`keychaindb member remove\`) and use an empty --data-dir. Nothing was changed`;
+  throw new KeychainError('BAD_REQUEST', message, { dir: dataDir });
 }
 
 const setGroupId = 0o2000;

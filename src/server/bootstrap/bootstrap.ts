@@ -28,7 +28,7 @@ import { coordinatorsMax } from './intent.js';
 import { serverOf } from './joining.js';
 import { replaceVote } from './lost-vote.js';
 import { joinAsOrdered } from './ordered-join.js';
-import { finishMove, isGroupSuperseded, successorOf } from './recovery-stores.js';
+import { finishMove, isGroupSuperseded, moveWitness, successorOf } from './recovery-stores.js';
 import { clusterOfSameBackup } from './restored-server.js';
 
 /** How a coordinator enters its group. */
@@ -87,13 +87,20 @@ export async function nodeFolderOf(own: Starting, plan: Plan): Promise<DataFolde
 /** R36, R39: the cluster was recovered, or another server has restored the same backup. False: the server stays in its cluster. */
 async function moveToOtherCluster(
   own: Starting,
-  { node, vote, restoredFrom }: Found,
+  { node, stored, vote, restoredFrom }: Found,
 ): Promise<boolean> {
-  if (node === undefined) return false;
+  if (stored === undefined) return false;
+  if (node === undefined) {
+    const successor = await successorOf(own, stored, undefined);
+    if (successor === undefined) return false;
+    await closeVote(vote);
+    await moveWitness(own, successor);
+    return true;
+  }
   if (node.succession === undefined) {
     const other = await (restoredFrom
       ? clusterOfSameBackup(own, restoredFrom)
-      : successorOf(own, node));
+      : successorOf(own, stored, node));
     if (other === undefined) return false;
     await node.beginSuccession(Succession.encode(other).finish());
   }
@@ -150,7 +157,9 @@ async function automaticMembership(
       : automaticMembership(own, await inspectVote(own), stored, result);
   }
   // A later start with `--join` would take an unused store for a coordinator.
-  await own.keeper.dropUnusedVote(own.dirs.coordinator);
+  // That of a witness may hold its only way to a successor.
+  const hasContact = 'folder' in vote && vote.folder.contact !== undefined;
+  if (!hasContact) await own.keeper.dropUnusedVote(own.dirs.coordinator);
   return { coordinators, isSpare: (admitted ?? stored)?.isSpare ?? false };
 }
 
@@ -212,7 +221,8 @@ async function orderedMembership(own: Starting, found: Found): Promise<Membershi
   }
   if (replaces === undefined && stored !== undefined && stored.clusterId.byteLength > 0) {
     // This server gets no vote, so it has nothing to ask: it serves local reads even if nobody else runs.
-    const isSpare = own.wantsSpare || stored.isSpare;
+    // After a recovery it may be a full member, in spite of its flag (V3).
+    const isSpare = stored.isSpare ?? (own.wantsSpare && node?.contact?.isReturning !== true);
     if (isSpare || stored.coordinators.length >= coordinatorsMax)
       return { coordinators: known, isSpare };
   }

@@ -36,13 +36,12 @@ function memberAnswer(id: string, clusterId: string): MeetResponse {
 
 /** How a process that runs its roles answers empty servers. */
 export function meetMethod(
-  id: string,
-  { handshake }: Host,
+  { id, witness, host }: Starting,
   called: (request: MeetRequest) => void,
 ): Method {
   return unary(RaftService.meet, (_call, request) => {
     called(request);
-    return memberAnswer(id, handshake.cluster.hex);
+    return { ...memberAnswer(id, host.handshake.cluster.hex), isWitness: witness && true };
   });
 }
 
@@ -70,9 +69,9 @@ export class EmptyServer {
 
   /** 'restored': `beforeFounding` has filled the data directory. */
   async enter(): Promise<Admitted | 'restored'> {
-    const { id, listen, config, host } = this.#server;
+    const { id, listen, probes: at, config, host } = this.#server;
     const { clock, random } = host;
-    const probes = config.proxy && (await listenForProbes(config.proxy, this.#reason, host));
+    const probes = at && (await listenForProbes(at, this.#reason, host));
     // R10: until the former process counts as silent, an open port would vouch for its lost store.
     await pause(clock, config.timing.detectionMs);
     const refusals = peerRefusals(id, (caller) => this.#calledBy(caller));
@@ -118,10 +117,10 @@ export class EmptyServer {
   }
 
   #answer(): MeetResponse {
-    const { id, servers } = this.#server;
+    const { id, servers, witness } = this.#server;
     const { token = '', pledge = '' } = this.#founding ?? {};
     const clusterId = this.#host.handshake.cluster.hex;
-    return { id, clusterId, list: listText(servers), token, pledge };
+    return { id, clusterId, list: listText(servers), token, pledge, isWitness: witness && true };
   }
 
   async #survey(): Promise<FoundingStep> {
@@ -156,7 +155,7 @@ export class EmptyServer {
         this.#reason.set(step.why);
         return undefined;
       case 'drawToken':
-        return this.#drawToken();
+        return this.#drawToken(step.isFirst);
       case 'pledge': {
         const voters = inOrder(this.#server.servers).slice(0, coordinatorsMax);
         await this.#store({ token: this.#answer().token, pledge: step.clusterId, voters });
@@ -165,13 +164,12 @@ export class EmptyServer {
       case 'found':
         return this.#found();
       case 'join':
-        return this.#join(Buffer.from(step.clusterId, 'hex'), step.addresses);
+        return this.#join(step);
     }
   }
 
-  async #drawToken(): Promise<'restored' | undefined> {
-    const { id, servers, config } = this.#server;
-    const isFirst = inOrder(servers)[0]?.[0] === id;
+  async #drawToken(isFirst: boolean): Promise<'restored' | undefined> {
+    const { config } = this.#server;
     const verdict =
       this.#founding === undefined ? await config.coordinator?.beforeFounding?.(isFirst) : 'found';
     if (verdict === 'restored') return verdict;
@@ -194,11 +192,17 @@ export class EmptyServer {
   }
 
   /** The process takes the cluster for its own only with its place: until then the named servers may come to show another one. */
-  async #join(clusterId: Uint8Array, addresses: readonly string[]): Promise<Admitted | undefined> {
+  async #join(join: Extract<FoundingStep, { type: 'join' }>): Promise<Admitted | undefined> {
+    const { addresses, loneWitness } = join;
+    const clusterId = Buffer.from(join.clusterId, 'hex');
     const { clock, network, handshake } = this.#host;
     const verbs = retriedVerbs({ addresses, clock, network, cluster: () => clusterId });
     const step = await takeJoiningStep(this.#server, verbs);
-    if (step.type === 'wait') this.#reason.set(step.why);
+    const advice =
+      loneWitness === undefined
+        ? ''
+        : `. Only the witness ${loneWitness} answers for the cluster, and it has no data. If all data is lost, stop ${loneWitness} and empty its data directory: then a restore or a new cluster can begin`;
+    if (step.type === 'wait') this.#reason.set(step.why + advice);
     if (step.type !== 'placed' && step.type !== 'addCoordinator') return undefined;
     handshake.cluster.adopt(clusterId);
     if (step.type === 'addCoordinator') await storeVote(this.#server, step.name);

@@ -32,10 +32,17 @@ export interface Survey {
 
 export type FoundingStep =
   | { readonly type: 'wait'; readonly why: string }
-  | { readonly type: 'drawToken' }
+  /** `isFirst` is true for one server of the list, which may restore a backup instead. */
+  | { readonly type: 'drawToken'; readonly isFirst: boolean }
   | { readonly type: 'pledge'; readonly clusterId: string }
   | { readonly type: 'found' }
-  | { readonly type: 'join'; readonly clusterId: string; readonly addresses: readonly string[] };
+  | {
+      readonly type: 'join';
+      readonly clusterId: string;
+      readonly addresses: readonly string[];
+      /** Set if the only member that answers is this witness. */
+      readonly loneWitness?: string;
+    };
 
 /** The same order on every machine, with s2 before s10. */
 export function inOrder(list: ServerList): readonly (readonly [string, string])[] {
@@ -62,10 +69,30 @@ export function foundingStep(survey: Survey): FoundingStep {
   }
   // A server of another name may be a stranger at a recycled address.
   const member = members.find(({ id, named }) => id === named);
-  if (member !== undefined)
-    return { type: 'join', clusterId: member.clusterId, addresses: members.map((m) => m.address) };
-  const why = whyNotFound(survey);
-  return why === '' ? agree(own, others) : { type: 'wait', why };
+  if (member !== undefined) {
+    const addresses = members.map((m) => m.address);
+    const isLone = members.every(({ isWitness }) => isWitness);
+    return {
+      type: 'join',
+      clusterId: member.clusterId,
+      addresses,
+      ...(isLone && { loneWitness: member.id }),
+    };
+  }
+  const witnesses = [own, ...others].flatMap(({ id, isWitness }) => (isWitness ? id : []));
+  const why = whyNotFound(survey) || whyNotWitnesses(witnesses, list);
+  if (why !== '') return { type: 'wait', why };
+  const first = inOrder(list).find(([id]) => !witnesses.includes(id));
+  return agree(own, others, first?.[0] === own.id);
+}
+
+/** V1: '' if a cluster may begin with these witnesses. */
+function whyNotWitnesses(witnesses: readonly string[], list: ServerList): string {
+  if (witnesses.length > 1)
+    return `a cluster has at most one witness, and ${witnesses.toSorted().join(', ')} run with --witness: keep it for one of them`;
+  return witnesses.length < list.size
+    ? ''
+    : 'a witness has no data: name servers in --cluster, too';
 }
 
 /** '' if all named servers are empty, have equal lists, and may found a cluster. */
@@ -87,12 +114,12 @@ function whyNotFound({ own, list, answers, caller, hasListened, isSpare }: Surve
   return hasListened ? '' : 'it listens for members of a former cluster';
 }
 
-function agree(own: MeetResponse, others: readonly MeetResponse[]): FoundingStep {
+function agree(own: MeetResponse, others: readonly MeetResponse[], isFirst: boolean): FoundingStep {
   const waitFor = (late: readonly MeetResponse[]): FoundingStep => ({
     type: 'wait',
     why: `not ready to found the cluster: ${late.map(({ id }) => id).join(', ')}. If this lasts, read the log there`,
   });
-  if (own.token === '') return { type: 'drawToken' };
+  if (own.token === '') return { type: 'drawToken', isFirst };
   const tokenless = others.filter(({ token }) => token === '');
   if (tokenless.length > 0) return waitFor(tokenless);
   const tokens = [own, ...others].map(({ id, token }) => `${id}=${token}`).sort();
@@ -100,7 +127,7 @@ function agree(own: MeetResponse, others: readonly MeetResponse[]): FoundingStep
   const unpledged = others.filter(({ pledge }) => pledge !== clusterId);
   if (own.pledge === clusterId)
     return unpledged.length > 0 ? waitFor(unpledged) : { type: 'found' };
-  if (own.pledge !== '') return { type: 'drawToken' };
+  if (own.pledge !== '') return { type: 'drawToken', isFirst };
   // These servers are about to draw new tokens.
   const outdated = unpledged.filter(({ pledge }) => pledge !== '');
   return outdated.length > 0 ? waitFor(outdated) : { type: 'pledge', clusterId };

@@ -1,12 +1,14 @@
 import { join } from 'node:path';
-import { equalBytes } from '../../base/bytes.js';
+import { equalBytes, toHex } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { decodeRegistry } from '../../coordinator/registry/registry-state.js';
+import { replayEntries } from '../../coordinator/registry-machine.js';
 import type { DataFolder, FolderKind } from '../../log/directory/data-folder.js';
 import { isBlank } from '../../raft/durable-record.js';
+import { currentGroup, snapshotId } from '../../raft/state.js';
 import type { ServerConfig } from '../config.js';
 import type { Directories, Host } from '../host.js';
-import { type StoredCluster, storedCluster } from '../stored-cluster.js';
+import { clusterIn, type StoredCluster, storedCluster } from '../stored-cluster.js';
 import { isUnreadable } from '../stores/findings.js';
 import type { StoreKeeper } from '../stores/keeper.js';
 import { readVoteStore, type VoteStore } from '../stores/vote-store.js';
@@ -64,8 +66,9 @@ export async function inspect(own: Starting): Promise<Found> {
     ? await openFolder('node', own).catch(repairable)
     : undefined;
   const [node, nodeDamage] = opened instanceof KeychainError ? [undefined, opened] : [opened];
-  const stored = node && (await storedCluster(node));
+  const ofNode = node && (await storedCluster(node));
   const vote = await inspectVote(own);
+  const stored = own.witness && 'folder' in vote ? clusterOfWitness(vote) : ofNode;
   return { node, nodeDamage, stored, vote, restoredFrom: node && backupOf(node, vote) };
 }
 
@@ -97,6 +100,20 @@ export function openFolder(
 
 async function hasStore(kind: FolderKind, { config, dirs, host }: Starting): Promise<boolean> {
   return config[kind] !== undefined && host.directories.hasStore(dirs[kind]);
+}
+
+/** V1: a witness knows its cluster from its vote, or from the contact that a recovery has left in its place. */
+function clusterOfWitness({ folder, durable }: VoteStore): StoredCluster {
+  const { snapshot, log } = durable;
+  const blocks = log.between(snapshotId(snapshot).index + 1, log.last.index);
+  const entries = blocks.flatMap((block) => block.entries);
+  // The last entries may be uncommitted, so this view is good only for its addresses.
+  const { view } = replayEntries(entries, snapshot && decodeRegistry(snapshot.state));
+  const voters = currentGroup(durable).group.members.map(({ address }) => address);
+  const coordinators = voters.length > 0 ? voters : (folder.contact?.coordinators ?? []);
+  const clusterId = toHex(folder.clusterId) || (folder.contact?.clusterId ?? '');
+  const known = clusterId !== '' && toHex(view.clusterId) === clusterId ? view : undefined;
+  return clusterIn(known, folder.id, { clusterId, coordinators });
 }
 
 function backupOf(node: DataFolder, vote: FoundVote): string | undefined {

@@ -1,5 +1,6 @@
+import { assert } from '../../base/assert.js';
 import { KeychainError } from '../../base/errors.js';
-import type { ServerConfig } from '../config.js';
+import type { ProbeAddresses, ServerConfig, WitnessConfig } from '../config.js';
 import type { ServerList } from './founding.js';
 
 /** Servers that run a coordinator. More would make every decision slower, and tolerate little more. */
@@ -11,8 +12,11 @@ export interface Intent {
   /** host:port at which the others reach this process, and on which it listens for them. */
   readonly address: string;
   readonly listen: string;
-  /** It runs a node and, if it gets a vote, a coordinator. */
+  /** The address for clients, where a server answers health checks while it waits. */
+  readonly probes: ProbeAddresses | undefined;
+  /** It runs a coordinator if it gets a vote, and a node unless it is a witness. */
   readonly isServer: boolean;
+  readonly witness: WitnessConfig | undefined;
   /**
    * `--cluster` (R35): the server founds, joins, and replaces its former self as the cluster's state demands, and waits out every refusal.
    * Otherwise it does only what the operator has ordered, and a lasting refusal ends it.
@@ -35,10 +39,16 @@ export function intentOf({
   peers,
   coordinator,
   node,
+  proxy,
+  witness,
   coordinators = [],
 }: ServerConfig): Intent {
   const { cluster, initialCluster, join, replace } = coordinator ?? {};
-  const isServer = coordinator !== undefined && node !== undefined;
+  assert(
+    !witness || (cluster !== undefined && !node && !proxy),
+    'a witness has only a list and a vote',
+  );
+  const isServer = coordinator !== undefined && (node ?? witness) !== undefined;
   if (coordinator && !cluster && (initialCluster === undefined) === (join === undefined)) {
     const [first, usual] = isServer
       ? ['servers', ', or --cluster in place of both']
@@ -51,7 +61,9 @@ export function intentOf({
     id,
     address: peers?.advertise ?? peers?.listen ?? '',
     listen: peers?.listen ?? '',
+    probes: proxy ?? witness?.probes,
     isServer,
+    witness,
     isAutomatic: cluster !== undefined,
     servers,
     founders:

@@ -24,6 +24,7 @@ const freeVoteMs = 1_000;
 
 /** The roles of a server that has started. */
 export interface RunningRoles {
+  /** Or the witness, which serves while the view lists it. */
   readonly node: {
     readonly id: string;
     readonly serving$: Observable<boolean>;
@@ -78,15 +79,31 @@ export async function takeJoiningStep(
 }
 
 /** A process whose roles do not run yet. */
-export function joinerOf({ id, address, servers: list, wantsSpare, config }: Starting): Joiner {
+export function joinerOf({
+  id,
+  address,
+  servers: list,
+  wantsSpare,
+  witness,
+  config,
+}: Starting): Joiner {
   const { detectionMs } = config.timing;
-  return { id, address, list, wantsSpare, detectionMs, isRunning: false, coordinator: undefined };
+  return {
+    id,
+    address,
+    list,
+    wantsSpare,
+    witness,
+    detectionMs,
+    isRunning: false,
+    coordinator: undefined,
+  };
 }
 
 /** Makes the change in the cluster that a step asks for. Rejects with the refusal. */
 export async function perform(
   step: JoiningStep,
-  { id, address }: Pick<Joiner, 'id' | 'address'>,
+  { id, address, witness }: Pick<Joiner, 'id' | 'address' | 'witness'>,
   { group, view }: ClusterFacts,
   admin: ClusterVerbs,
 ): Promise<void> {
@@ -98,6 +115,8 @@ export async function perform(
     const expectedEpoch = step.isSpare ? 0 : view.epoch;
     await admin.addMember({ id, address, spare: step.isSpare, expectedEpoch }, askMs);
   }
+  if (step.type === 'addWitness')
+    await admin.addWitness({ id, address, zone: witness?.zone }, askMs);
   if (step.type !== 'addCoordinator') return;
   const isAdded = group.members.some((each) => each.id === step.name && each.address === address);
   if (!isAdded) await admin.joinCluster(step.name, address, askMs);

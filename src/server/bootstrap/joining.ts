@@ -6,9 +6,10 @@ import type {
   Member,
   NodeStatus,
   View,
+  Witness,
 } from '../../gen/keychaindb/v1/coordinator.js';
 import type { GroupMember, RaftGroup } from '../../gen/keychaindb/v1/log.js';
-import { everyoneIn, isShort, sameName, servingOf } from '../../model/view.js';
+import { everyoneIn, isFullMember, isShort, sameName, servingOf } from '../../model/view.js';
 import type { ServerList } from './founding.js';
 import { coordinatorsMax } from './intent.js';
 
@@ -26,6 +27,8 @@ export interface Joiner {
   readonly address: string;
   readonly list: ServerList;
   readonly wantsSpare: boolean;
+  /** Set if it has no node (V1). */
+  readonly witness?: Pick<Witness, 'zone'> | undefined;
   /** Its roles run. Otherwise it is empty, and starts them when it is placed. */
   readonly isRunning: boolean;
   /** The name of the coordinator that it runs. */
@@ -61,6 +64,7 @@ export type JoiningStep =
   | { readonly type: 'removeNode'; readonly id: string; readonly isSpare: boolean }
   | { readonly type: 'removeCoordinator'; readonly name: string }
   | { readonly type: 'addNode'; readonly isSpare: boolean }
+  | { readonly type: 'addWitness' }
   | { readonly type: 'addCoordinator'; readonly name: string }
   /** The group has removed the coordinator that this server runs. */
   | { readonly type: 'dropVote' }
@@ -78,13 +82,16 @@ export function joiningStep(own: Joiner, facts: ClusterFacts): JoiningStep {
   if (own.coordinator !== undefined) return stepWithCoordinator(own, facts);
   const { group, view } = facts;
   const { id, address, order } = own;
-  const servers = new Set([id, ...own.list.keys(), ...everyoneIn(view).map((node) => node.id)]);
+  const clash = whyNotInRole(own, view);
+  if (clash !== '') return { type: 'wait', why: clash };
+  const servers = new Set([id, ...own.list.keys(), ...listedIn(view).map((each) => each.id)]);
   const former = formerCoordinator(own, facts, servers);
   const obstacle = order
     ? obstacleToOrder(id, order, facts, former)
     : obstacleToJoin(own, facts, former);
   if (obstacle !== undefined) return obstacle;
   if (former !== undefined) return { type: 'removeCoordinator', name: former.id };
+  if (own.witness !== undefined) return stepOfWitness(own, facts, unusedName(id, group, servers));
   const removal = order && removalOfReplaced(id, order, facts);
   if (removal !== undefined) return removal;
 
@@ -96,7 +103,7 @@ export function joiningStep(own: Joiner, facts: ClusterFacts): JoiningStep {
   } as const;
   if (order?.isVoteOnly) return vote;
   const isSpare = begun === undefined && isToBeSpare(own, facts);
-  const votes = begun !== undefined || (!isSpare && group.members.length < coordinatorsMax);
+  const votes = begun !== undefined || (!isSpare && hasFreeVote(facts, servers));
   // With `--cluster` a node is added when it runs, so that a join that breaks off leaves none behind. But a server claims one of a
   // limited number of places before it gets a vote: else another one might fill the chain first.
   const addsNode = order ? !order.hasData : own.isRunning || (votes && view.length > 0);
@@ -106,6 +113,61 @@ export function joiningStep(own: Joiner, facts: ClusterFacts): JoiningStep {
 
 function nodeIn(view: View, id: string | undefined): Member | undefined {
   return everyoneIn(view).findLast((node) => node.id === id);
+}
+
+/** Undefined if the view lacks the node. A surplus member is no replica: it keeps its vote (V3). */
+function isReplicaIn(view: View, id: string | undefined): boolean | undefined {
+  const node = nodeIn(view, id);
+  return node && !isFullMember(node);
+}
+
+/** The nodes and the witness. */
+function listedIn(view: View): readonly (Member | Witness)[] {
+  return [...everyoneIn(view), ...(view.witness ? [view.witness] : [])];
+}
+
+/** V1: a listed witness without a coordinator is replacing its disk, and one vote is kept for it. */
+function hasFreeVote(
+  { group, view: { witness } }: ClusterFacts,
+  servers: ReadonlySet<string>,
+): boolean {
+  const isKept =
+    witness !== undefined && !group.members.some(({ id }) => serverOf(id, servers) === witness.id);
+  return group.members.length + Number(isKept) < coordinatorsMax;
+}
+
+/** V1: the view lists this witness as it runs now. */
+export function isListedWitness(
+  { id, address, witness }: Pick<Joiner, 'id' | 'address' | 'witness'>,
+  view: View | undefined,
+): boolean {
+  const listed = view?.witness;
+  return listed?.id === id && listed.address === address && listed.zone === witness?.zone;
+}
+
+/** A witness is listed before it gets its vote: the view decides between two of them. */
+function stepOfWitness(own: Joiner, { group, view }: ClusterFacts, name: string): JoiningStep {
+  if (group.members.length >= coordinatorsMax) {
+    const why = `a witness only votes, and all ${coordinatorsMax} votes are taken: remove a server first, or do without a witness`;
+    return { type: 'wait', why };
+  }
+  return isListedWitness(own, view) ? { type: 'addCoordinator', name } : { type: 'addWitness' };
+}
+
+/** V1: '' unless the process would be a second witness, or take the place of a server of the other kind. */
+function whyNotInRole({ id, witness, order }: Joiner, view: View): string {
+  const listed = view.witness?.id;
+  const remove = (other: string): string => commandLine(['member', 'remove'], [other]);
+  if (witness === undefined) {
+    return listed !== undefined && [id, order?.replaces].includes(listed)
+      ? `${listed} is the witness of the cluster: start it with --witness, or first ${remove(listed)}`
+      : '';
+  }
+  if (nodeIn(view, id) !== undefined)
+    return `${id} is a server with data in the cluster: start it without --witness, or first ${remove(id)}`;
+  return listed === undefined || listed === id
+    ? ''
+    : `a cluster has at most one witness, and this one has ${listed}: stop ${id}, or ${remove(listed)}`;
 }
 
 /** The coordinator whose store is lost, if this process may replace it. */
@@ -135,21 +197,22 @@ function removalOfReplaced(
   const node = nodeIn(view, replaces);
   if (node !== undefined) {
     if (replaces === id) return undefined;
-    if (node.spare || !isShort(view))
-      return { type: 'removeNode', id: replaces, isSpare: node.spare };
+    const isSpare = !isFullMember(node);
+    if (isSpare || !isShort(view)) return { type: 'removeNode', id: replaces, isSpare };
     const why = `the removal of ${replaces} would lower the minimum of copies, and waits until ${view.minCopies} members serve`;
     return { type: 'wait', why, reason: 'MEMBER_BEHIND' };
   }
   // The group refuses to remove an id that it has never had, and so exposes a misspelt one.
-  const isKnown = wasSpare !== undefined || group.removed.length > 0 || nodeIn(view, id)?.spare;
+  const isKnown = wasSpare !== undefined || group.removed.length > 0 || isReplicaIn(view, id);
   return isKnown ? undefined : { type: 'removeCoordinator', name: replaces };
 }
 
 function isToBeSpare({ id, wantsSpare, order }: Joiner, { group, view }: ClusterFacts): boolean {
-  const known = nodeIn(view, id)?.spare;
+  const known = isReplicaIn(view, id);
   if (order === undefined) return known ?? (wantsSpare || isChainFull(view));
   if (order.replaces !== undefined) return order.wasSpare ?? known ?? false;
-  if (wantsSpare) return true;
+  // A recovery makes full members of replicas (V3).
+  if (wantsSpare) return known ?? true;
   // A node with data that the view lacks was removed, or is of a cluster before a restore: it gets no vote.
   return known ?? (order.hasData ? group.members.length < coordinatorsMax : isChainFull(view));
 }
@@ -160,10 +223,9 @@ function obstacleToOrder(
   { view, coordinators }: ClusterFacts,
   former: GroupMember | undefined,
 ): JoiningStep | undefined {
-  if (replaces !== undefined && nodeIn(view, id)?.spare) {
+  if (replaces !== undefined && isReplicaIn(view, id)) {
     const why = `${id} is a spare, and can't take the place of the full member ${replaces}: start the replacement under a new --id, with an empty --data-dir`;
-    if (nodeIn(view, replaces)?.spare === false)
-      return { type: 'wait', why, reason: 'BAD_REQUEST' };
+    if (isReplicaIn(view, replaces) === false) return { type: 'wait', why, reason: 'BAD_REQUEST' };
     // The flag has done its work at an earlier start.
     if (hasData) return { type: 'placed', isSpare: true };
   }
@@ -187,7 +249,14 @@ function stepWithCoordinator(own: Joiner, { group, view }: ClusterFacts): Joinin
   // A learner never speaks first, so the leader would not learn its new address.
   if (member.learner && member.address !== own.address)
     return { type: 'removeCoordinator', name: member.id };
-  if (!everyoneIn(view).some(({ id }) => id === own.id)) return { type: 'addNode', isSpare: false };
+  if (own.witness !== undefined) {
+    if (serverOf(member.id, new Set([own.id])) === undefined) {
+      const why = `its data directory has the coordinator ${member.id}: start it with the --id that it had`;
+      return { type: 'wait', why };
+    }
+    if (whyNotInRole(own, view) !== '') return { type: 'removeCoordinator', name: member.id };
+    if (!isListedWitness(own, view)) return { type: 'addWitness' };
+  } else if (nodeIn(view, own.id) === undefined) return { type: 'addNode', isSpare: false };
   if (member.learner) return { type: 'wait', why: `its coordinator ${member.id} catches up` };
   return { type: 'placed', isSpare: false };
 }
@@ -214,7 +283,7 @@ function whyNotReplace(
 
 /** A known node may move to the address of a silent one, and a new node may not. */
 function whyNotAtAddress({ id, address }: Joiner, view: View): string {
-  const nodes = everyoneIn(view);
+  const nodes = listedIn(view);
   const holder = nodes.find((node) => node.address === address);
   if (holder === undefined || nodes.some((node) => node.id === id)) return '';
   return `${address} is the address of ${holder.id}: start that server at its new address, or ${commandLine(['member', 'remove'], [holder.id])}`;

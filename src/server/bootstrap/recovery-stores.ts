@@ -8,14 +8,14 @@ import { registryOf, storeLoneGroup } from '../../coordinator/lone-group.js';
 import { View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { RaftGroup } from '../../gen/keychaindb/v1/log.js';
 import { Succession, SurvivingCopy, Survivor } from '../../gen/keychaindb/v1/recovery.js';
-import type { DataFolder } from '../../log/directory/data-folder.js';
+import { type DataFolder, newIdentity, recordIdentity } from '../../log/directory/data-folder.js';
 import { putSealed } from '../../log/engine/record.js';
 import { openLog } from '../../log/open-log.js';
 import { everyoneIn } from '../../model/view.js';
 import type { Host } from '../host.js';
 import { successorIn } from '../recovery-plan.js';
 import { takeSurvey } from '../recovery-survey.js';
-import { storedCluster } from '../stored-cluster.js';
+import { type StoredCluster, storedCluster } from '../stored-cluster.js';
 import { findingAtRest } from '../stores/findings.js';
 import type { StoreKeeper } from '../stores/keeper.js';
 import type { Starting } from './inspect.js';
@@ -28,14 +28,14 @@ import type { Starting } from './inspect.js';
 /** The cluster that has replaced this server's own while it was down, if the server must join it. */
 export async function successorOf(
   { address, named, host }: Starting,
-  node: DataFolder,
+  { clusterId, view, coordinators }: StoredCluster,
+  node: DataFolder | undefined,
 ): Promise<Succession | undefined> {
-  const { clusterId, view, coordinators } = await storedCluster(node);
   if (clusterId.byteLength === 0) return undefined;
   const own = { ...Survivor.decode(noBytes), address, clusterId, view, wallMs: host.clock.wall() };
   const survey = await takeSurvey(own, [...named, ...coordinators], host);
   if (successorIn(survey) === undefined) return undefined;
-  const answers = [...survey.answers, { ...own, copy: await copyAtRest(node, host) }];
+  const answers = [...survey.answers, { ...own, copy: node && (await copyAtRest(node, host)) }];
   return successorIn({ clusterId, answers });
 }
 
@@ -82,6 +82,18 @@ export async function finishMove(
     isReturning: group === undefined,
   });
   host.life$.next({ type: 'MovedToSuccessor', clusterId, isFounder: group !== undefined });
+}
+
+/** V1: in one step the closed store of a witness loses its vote, and gets the way to the successor. It needs no record of the move. */
+export async function moveWitness(
+  { id, dirs, keeper, host }: Starting,
+  { view, addresses }: Succession,
+): Promise<void> {
+  assert(view !== undefined, 'a succession has a view');
+  const contact = { clusterId: toHex(view.clusterId), coordinators: addresses };
+  const identity = { ...newIdentity('coordinator', id, host.random), contact };
+  await keeper.resetVote(dirs.coordinator, [recordIdentity(identity)]);
+  host.life$.next({ type: 'MovedToSuccessor', clusterId: contact.clusterId, isFounder: false });
 }
 
 /** The end of the log of a store on which no node runs yet. Undefined if the store is damaged. */

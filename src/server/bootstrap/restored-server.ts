@@ -16,7 +16,7 @@ export async function clusterOfSameBackup(
   own: Starting,
   restoredFrom: string,
 ): Promise<Succession | undefined> {
-  const { id, servers: list, config, host } = own;
+  const { id, servers: list, host } = own;
   const others = [...list].filter(([named]) => named !== id);
   const survey = async (): Promise<ReturnType<typeof restoringStep>> => {
     const asked = others.map(async ([named, at]) => [named, await ask(named, at, own)] as const);
@@ -25,7 +25,7 @@ export async function clusterOfSameBackup(
   let step = await survey();
   if (step.type === 'wait') {
     const reason = new WaitReason(id, host);
-    const probes = config.proxy && (await listenForProbes(config.proxy, reason, host));
+    const probes = own.probes && (await listenForProbes(own.probes, reason, host));
     for (; step.type === 'wait'; step = await survey()) {
       reason.set(step.why);
       await pause(host.clock, pauseMs);

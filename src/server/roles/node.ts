@@ -30,9 +30,8 @@ import type { DescribeResponse } from '../../gen/keychaindb/v1/server.js';
 import type { GetTraceRequest } from '../../gen/keychaindb/v1/telemetry.js';
 import { type DataFolder, formatOfRecords } from '../../log/directory/data-folder.js';
 import type { Store } from '../../log/open-log.js';
-import { everyoneIn, sameName, servesIn } from '../../model/view.js';
+import { everyoneIn, isFullMember, memberOf, processIn, servesIn } from '../../model/view.js';
 import type { Method } from '../../rpc/method.js';
-import { retriedVerbs } from '../../rpc/retry/cluster-verbs.js';
 import type { Span } from '../../telemetry/span.js';
 import { describeEviction } from '../../telemetry/view-spans.js';
 import type { NodeConfig, ServerConfig } from '../config.js';
@@ -44,6 +43,8 @@ import type { UpkeepStep } from '../stores/policy.js';
 
 /** Milliseconds that a stopping node may take to leave the chain; then it ends anyway. */
 const leaveMs = 2_000;
+/** Further milliseconds for which it serves on while a spare joins in its place (V3). */
+const handOverMs = 5_000;
 /** Milliseconds for which the node still answers after it has left: it tells others that it stopped, and names the head. */
 const answerOnMs = 200;
 
@@ -129,8 +130,11 @@ export class NodeRole {
     return active !== undefined && self !== undefined && !removed && servesIn(active, self);
   }
 
+  /** It is ready, and entitled to a vote. A surplus member is so outside the chain, too (V3). */
   get isFullMember(): boolean {
-    return this.#current !== undefined && this.isServing && !isSpare(this.#current.state);
+    const state = this.#current?.state;
+    const own = state && processIn(state.seen, state.self);
+    return this.isReady && own !== undefined && isFullMember(own);
   }
 
   /** It serves in the chain, or is a spare that answers strong reads. */
@@ -414,14 +418,20 @@ export class NodeRole {
   /** R16: if a node says that it leaves, the chain goes on at once; otherwise the chain would wait for a read lease. */
   async #leaveChain(): Promise<void> {
     const handle = this.#current;
-    if (!handle?.state.seen?.members.some((m) => sameName(m, handle.state.self))) return;
-    const { clock, network, handshake, telemetry } = this.#host;
-    const cluster = (): Uint8Array => handshake.cluster.id;
-    const verbs = retriedVerbs({ addresses: this.#coordinators, clock, network, cluster });
-    const deadline = clock.monotonic() + leaveMs;
-    try {
-      await verbs.drainMember({ id: this.id, expectedEpoch: 0 }, leaveMs);
+    const member = () => handle?.state.seen && memberOf(handle.state.seen, handle.state.self);
+    if (handle === undefined || member() === undefined) return;
+    const { clock, telemetry } = this.#host;
+    const verbs = verbsOf(this.#coordinators, this.#host);
+    const drain = async (timeoutMs: number): Promise<void> => {
+      const deadline = clock.monotonic() + timeoutMs;
+      await verbs.drainMember({ id: this.id, expectedEpoch: 0 }, timeoutMs);
       await Promise.race([handle.removed, pause(clock, Math.max(0, deadline - clock.monotonic()))]);
+    };
+    try {
+      await drain(leaveMs).catch((error: unknown) => {
+        if (member()?.leaving !== true) throw error;
+        return drain(handOverMs);
+      });
       await pause(clock, answerOnMs);
     } catch (error) {
       const { message } = KeychainError.from(error);

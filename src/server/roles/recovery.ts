@@ -6,12 +6,11 @@ import {
   type RecoverRequest,
   type RecoveryPlan,
   RecoveryService,
-  Succession,
+  type Succession,
   type SurvivingCopy,
   type Survivor,
 } from '../../gen/keychaindb/v1/recovery.js';
 import type { DescribeResponse } from '../../gen/keychaindb/v1/server.js';
-import type { DataFolder } from '../../log/directory/data-folder.js';
 import { mayLead } from '../../raft/election.js';
 import { hearsLeader } from '../../raft/state.js';
 import { type Method, unary } from '../../rpc/method.js';
@@ -28,18 +27,18 @@ const pollMs = 1_000;
 const askedPerPoll = 8;
 
 export interface RecoveryParts {
-  readonly node: NodeRole;
-  /** Of the node. */
-  readonly folder: DataFolder;
-  /** The view in that store at the start: a node with much data takes long to open it. */
+  readonly id: string;
+  /** Undefined: the server is a witness. It has no copy, so it is never kept. */
+  readonly node: NodeRole | undefined;
+  /** The view in the node's store at the start: a node with much data takes long to open it. */
   readonly storedView: View | undefined;
   readonly coordinator: CoordinatorRole | undefined;
-  /** host:port of this server, and of those that its flags name. */
+  /** host:port of this server, and of those that its flags and its data directory name. */
   readonly address: string;
-  readonly named: readonly string[];
+  others(): readonly string[];
   describe(): DescribeResponse;
-  /** Stops all roles, and starts the server again. */
-  restart(): void;
+  /** Has the stores moved to the successor: see recovery-stores.ts. Resolves when they may be closed. */
+  leave(succession: Succession): Promise<void>;
 }
 
 /** R36 in a running server: it founds a successor at an operator's command, or notices that another server has. */
@@ -71,7 +70,7 @@ export class Recovery {
     this.#stopPolling = every(this.#host.clock, pollMs, () => {
       const isWell = coordinator === undefined ? this.#hearsChain : this.#hasLeader;
       polls = isWell || isAsking ? 0 : polls + 1;
-      if (polls * askedPerPoll <= (node.current?.view?.others.length ?? 0)) return;
+      if (polls * askedPerPoll <= (node?.current?.view?.others.length ?? 0)) return;
       polls = 0;
       isAsking = true;
       this.#followSuccessor().then(() => {
@@ -88,7 +87,7 @@ export class Recovery {
   }
 
   async #followSuccessor(): Promise<void> {
-    const { clusterId, answers } = await takeSurvey(this.#own(), this.#addresses, this.#host);
+    const { clusterId, answers } = await takeSurvey(this.#own(), this.#parts.others(), this.#host);
     // This server may have found a leader meanwhile.
     const successor = successorIn({ clusterId, answers: [...answers, this.#own()] });
     if (successor !== undefined && !this.#isStopped) await this.#leave(successor);
@@ -98,8 +97,8 @@ export class Recovery {
     const { random, clock } = this.#host;
     const own = this.#own();
     const [survey, mayRun] = await Promise.all([
-      takeSurvey(own, this.#addresses, this.#host, () => false),
-      unrefused(confirmed === undefined ? [] : this.#addresses, this.#host),
+      takeSurvey(own, this.#parts.others(), this.#host, () => false),
+      unrefused(confirmed === undefined ? [] : this.#parts.others(), this.#host),
     ]);
     if (this.#isStopped)
       throw new KeychainError('SHUTTING_DOWN', `${own.id} is stopping or restarting`);
@@ -110,23 +109,17 @@ export class Recovery {
     return plan;
   }
 
-  /** The next start moves the stores: see recovery-stores.ts. */
   #leave(succession: Succession): Promise<void> {
-    const { folder, restart } = this.#parts;
     this.#isStopped = true;
-    const stored = folder.beginSuccession(Succession.encode(succession).finish());
-    this.#leaving = stored.then(restart, this.#host.fatal);
-    return stored;
-  }
-
-  get #addresses(): readonly string[] {
-    const { named, folder } = this.#parts;
-    return [...named, ...(folder.contact?.coordinators ?? [])];
+    const left = this.#parts.leave(succession);
+    this.#leaving = left.catch(this.#host.fatal);
+    return left;
   }
 
   /** A member whose peers are lost still serves by its last view: only its read lease ends. */
   get #hearsChain(): boolean {
     const { node, describe } = this.#parts;
+    if (node === undefined) return false;
     return node.isServing ? describe().hasReadLease : node.isReady;
   }
 
@@ -138,24 +131,24 @@ export class Recovery {
   }
 
   #own(): Survivor {
-    const { node, coordinator, address } = this.#parts;
+    const { id, node, coordinator, address, storedView } = this.#parts;
     return {
-      id: node.id,
+      id,
       address,
       clusterId: this.#host.handshake.cluster.id,
-      view: node.current?.state.seen ?? this.#parts.storedView,
+      view: node ? (node.current?.state.seen ?? storedView) : coordinator?.coordinator.view,
       coordinator: coordinator?.id ?? '',
       group: coordinator?.raft.status.group,
       hasLeader: this.#hasLeader,
       copy: this.#copy(),
-      isStarting: node.current === undefined,
-      hasFallback: node.store.hasFallback,
+      isStarting: node !== undefined && node.current === undefined,
+      hasFallback: node?.store.hasFallback,
       wallMs: this.#host.clock.wall(),
     };
   }
 
   #copy(): SurvivingCopy | undefined {
-    const state = this.#parts.node.current?.state;
+    const state = this.#parts.node?.current?.state;
     if (state === undefined || state.incomplete) return undefined;
     const { ledger, self, findings, servedEpoch } = state;
     if (ledger.last.index === 0 && servedEpoch === 0) return undefined;

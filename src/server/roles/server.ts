@@ -17,7 +17,9 @@ import { toHex } from '../../base/bytes.js';
 import { pause } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
 import { CoordinatorService, type View } from '../../gen/keychaindb/v1/coordinator.js';
+import { Succession } from '../../gen/keychaindb/v1/recovery.js';
 import { type DescribeResponse, ServerService } from '../../gen/keychaindb/v1/server.js';
+import { everyoneIn } from '../../model/view.js';
 import type { Listener } from '../../net/http/endpoint.js';
 import { type HealthCheck, healthRoutes, isServerReady } from '../../net/http/health.js';
 import { bindRoutes } from '../../net/http/route.js';
@@ -38,16 +40,18 @@ import { meetMethod } from '../bootstrap/empty-server.js';
 import { directoriesFor, inspect, type Starting } from '../bootstrap/inspect.js';
 import { intentOf } from '../bootstrap/intent.js';
 import { completeMembership, takeFreeVote } from '../bootstrap/joining-server.js';
+import { moveWitness } from '../bootstrap/recovery-stores.js';
 import type { ProxyConfig, ServerConfig } from '../config.js';
 import { type Addresses, type Host, hostOfRole, type ProcessHost } from '../host.js';
 import { evolveLife, lifeMetrics, logLife, removalNotice, uneventfulLife } from '../life-events.js';
 import { StoreKeeper } from '../stores/keeper.js';
-import { listenForProbes } from '../waiting.js';
+import { listenForProbes, peerRefusals } from '../waiting.js';
 import { CoordinatorRole, removedExitMs } from './coordinator.js';
 import { type NodePlan, NodeRole } from './node.js';
 import { ProxyRole, type RolesHere } from './proxy.js';
-import { Recovery } from './recovery.js';
+import { Recovery, type RecoveryParts } from './recovery.js';
 import { Rivals } from './rivals.js';
+import { WitnessRole, witnessNotice } from './witness.js';
 
 /** A process that listens. It handles no signals. */
 export interface RunningServer {
@@ -110,6 +114,7 @@ class Server {
   #coordinator: CoordinatorRole | undefined;
   #node: NodeRole | undefined;
   #proxy: ProxyRole | undefined;
+  #witness: WitnessRole | undefined;
   /** Set for a server. */
   #recovery: Recovery | undefined;
   #rivals: Rivals | undefined;
@@ -134,7 +139,7 @@ class Server {
     const { id, address, config, keeper, wantsSpare } = this.#own;
     this.#strictFlags = plan.stored?.strictFlags;
     if (plan.coordinator !== undefined)
-      await this.#startCoordinator(plan.coordinator, plan.node?.id ?? id);
+      await this.#startCoordinator(plan.coordinator, config.node && (plan.node?.id ?? id));
     if (config.coordinator !== undefined) network.offer(address, this.#coordinator?.methods ?? []);
     const members = this.#coordinator?.raft.status.group.members ?? [];
     const coordinators = [...new Set([...plan.coordinators, ...members.map((m) => m.address)])];
@@ -155,6 +160,7 @@ class Server {
       const node = this.#openNode(ofNode, plan.stored?.view, this.#hostOf('node', folder.id));
       network.offer(address, node.methods);
     }
+    if (config.witness !== undefined) this.#openWitness(plan.stored?.view);
     if (config.proxy !== undefined) this.#openProxy(config.proxy, this.#hostOf('proxy', id));
   }
 
@@ -162,8 +168,8 @@ class Server {
     return this.#own.isServer ? hostOfRole(this.#host, role, id) : this.#host;
   }
 
-  /** @param node the id of the node, if this is a server */
-  async #startCoordinator(plan: CoordinatorPlan, node: string): Promise<void> {
+  /** @param node the id of the node in this process */
+  async #startCoordinator(plan: CoordinatorPlan, node: string | undefined): Promise<void> {
     const { config, host, keeper, isServer } = this.#own;
     const { folder } = plan.store;
     // The next start replaces the store like a damaged one.
@@ -186,19 +192,36 @@ class Server {
     this.#node = node;
     ofRole.telemetry.metrics.table(lifeMetrics, () => this.#life$.value);
     if (this.#config.coordinator === undefined) return node;
-    const parts = {
-      node,
-      folder: plan.folder,
+    const { folder } = plan;
+    this.#openRecovery({
+      id: node.id,
       storedView,
-      coordinator: this.#coordinator,
-      address: this.#address,
-      named: this.#own.named,
-      describe: this.#describe,
-      restart: () => this.#restart(async () => undefined),
-    };
-    this.#recovery = new Recovery(parts, this.#host);
+      others: () => [...this.#own.named, ...(folder.contact?.coordinators ?? [])],
+      leave: async (succession) => {
+        await folder.beginSuccession(Succession.encode(succession).finish());
+        this.#restart(async () => undefined);
+      },
+    });
     this.#rivals = new Rivals({ ...this.#own, view: () => node.current?.view }, this.#host);
     return node;
+  }
+
+  #openWitness(storedView: View | undefined): void {
+    const { id, named } = this.#own;
+    this.#witness = new WitnessRole(this.#own, this.#coordinator);
+    // After a start without a leader, the coordinator may not have applied the view that names the replicas.
+    const stored = storedView === undefined ? [] : everyoneIn(storedView).map((m) => m.address);
+    this.#openRecovery({
+      id,
+      storedView: undefined,
+      others: () => [...named, ...this.#coordinators, ...stored],
+      leave: async (succession) => this.#restart(() => moveWitness(this.#own, succession)),
+    });
+  }
+
+  #openRecovery(parts: Pick<RecoveryParts, 'id' | 'storedView' | 'others' | 'leave'>): void {
+    const roles = { node: this.#node, coordinator: this.#coordinator, describe: this.#describe };
+    this.#recovery = new Recovery({ ...parts, ...roles, address: this.#address }, this.#host);
   }
 
   #openProxy(proxy: ProxyConfig, ofRole: Host): void {
@@ -236,7 +259,8 @@ class Server {
     const node = this.#node;
     // The address of this server answers for the coordinators, too: it always knows the present ones.
     const coordinators = [...new Set([this.#address, ...this.#coordinators])];
-    const serverChecks$: Observable<readonly HealthCheck[]> = this.#proxy?.serverChecks$ ?? of([]);
+    const serverChecks$: Observable<readonly HealthCheck[]> =
+      this.#proxy?.serverChecks$ ?? this.#witness?.checks$ ?? of([]);
     const workers =
       node &&
       this.#host.workers?.({
@@ -256,7 +280,7 @@ class Server {
       siblings: workers?.siblings ?? this.#host.siblings,
     };
     const peers = await this.#listenForPeers(own);
-    const clients = workers === undefined ? await this.#proxy?.listen(own) : undefined;
+    const clients = workers === undefined ? await this.#listenForClients(own) : undefined;
     const { address: grpc = '', http = '' } = clients ?? peers ?? {};
     // The node joins the chain while workers are still starting.
     const served = workers?.start() ?? Promise.resolve({ grpc, http });
@@ -327,7 +351,7 @@ class Server {
 
   /** R35: a server with `--cluster` completes and keeps its membership. If it is removed later, it stays out until its next start. */
   async #keepMembership(): Promise<void> {
-    const [node, coordinator] = [this.#node, this.#coordinator];
+    const [node, coordinator] = [this.#node ?? this.#witness, this.#coordinator];
     if (!this.#own.isAutomatic || node === undefined) return;
     const isStopping = (): boolean => this.#ending$.value !== undefined;
     const roles = { node, coordinator, coordinators: this.#coordinators, isStopping };
@@ -346,10 +370,10 @@ class Server {
 
   /** The process must not exit: its supervisor would start it again, and so undo the removal. */
   async #stayOut(): Promise<void> {
-    const { id, proxy } = this.#config;
+    const { id, probes: at } = this.#own;
     const text = removalNotice(id);
     this.#host.life$.next({ type: 'RemovedFromCluster' });
-    const probes = proxy && (await listenForProbes(proxy, { text }, this.#host));
+    const probes = at && (await listenForProbes(at, { text }, this.#host));
     await firstValueFrom(this.#isToldToStop$.pipe(filter((isTold) => isTold)));
     await probes?.close();
   }
@@ -368,6 +392,13 @@ class Server {
     }
   }
 
+  #listenForClients(own: TelemetryServiceOptions): Promise<Listener> | undefined {
+    const [witness, { probes }] = [this.#witness, this.#own];
+    if (witness === undefined) return this.#proxy?.listen(own);
+    const text = witnessNotice(this.#own);
+    return probes && listenForProbes(probes, { text }, this.#host, witness.checks);
+  }
+
   /** Listens for the other processes: Raft, heartbeats, the chain, and the operations that proxies pass on. */
   async #listenForPeers(own: TelemetryServiceOptions): Promise<Listener | undefined> {
     const { peers } = this.#config;
@@ -377,11 +408,12 @@ class Server {
     const routes = bindRoutes(healthRoutes, { checks: () => this.#checks(), metrics });
     const listener = await this.#host.listen({
       address: peers.listen,
-      flag: proxy === undefined ? '--listen' : '--peer-listen',
+      flag: this.#own.probes === undefined ? '--listen' : '--peer-listen',
       methods: [
         // A server without a coordinator passes questions about the cluster on, so that every server can be named in --join.
         ...(coordinator?.methods ?? (proxy === undefined ? [] : relayedToPeers(proxy))),
-        meetMethod(this.#config.id, this.#host, (request) => this.#rivals?.called(request)),
+        ...(this.#witness && !coordinator ? peerRefusals(this.#config.id, () => undefined) : []),
+        meetMethod(this.#own, (request) => this.#rivals?.called(request)),
         ...(node?.methods ?? []),
         ...(proxy === undefined ? [] : [relayMethod(this.#host.network, () => proxy.proxy.view)]),
         ...(this.#recovery?.methods ?? []),
@@ -402,8 +434,9 @@ class Server {
     return listener;
   }
 
-  /** The health of a separate node or coordinator. */
+  /** The health of a process without a proxy. */
   #checks(): readonly HealthCheck[] {
+    if (this.#witness !== undefined) return this.#witness.checks();
     if (this.#node !== undefined) {
       return [
         {

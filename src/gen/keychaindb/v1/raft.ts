@@ -48,6 +48,8 @@ export interface MeetResponse {
   readonly token: string;
   /** The id of the only cluster that it may found with this token; empty: none yet. */
   readonly pledge: string;
+  /** It runs with --witness (V1). Members say this, too. */
+  readonly isWitness?: boolean | undefined;
 }
 
 export interface ProbeAddressRequest {
@@ -312,7 +314,7 @@ export const ListedCaller: MessageFns<ListedCaller> = {
 };
 
 function createBaseMeetResponse(): MeetResponse {
-  return { id: "", clusterId: "", list: "", token: "", pledge: "" };
+  return { id: "", clusterId: "", list: "", token: "", pledge: "", isWitness: undefined };
 }
 
 export const MeetResponse: MessageFns<MeetResponse> = {
@@ -331,6 +333,9 @@ export const MeetResponse: MessageFns<MeetResponse> = {
     }
     if (message.pledge !== "") {
       writer.string(42, message.pledge);
+    }
+    if (message.isWitness !== undefined) {
+      writer.bool(48, message.isWitness);
     }
     return writer;
   },
@@ -386,6 +391,14 @@ export const MeetResponse: MessageFns<MeetResponse> = {
             }
 
             message.pledge = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.isWitness = reader.bool();
             continue;
           }
         }
