@@ -322,9 +322,10 @@ groups:
           description: "The states in the gap cannot be restored."
           runbook: docs/alerts.md#archivegap
       - alert: CopiesFew
+        # Releases before 0.6.0 have no voters outside the chain, and no metric for them.
         expr: >-
           max by (job, namespace, cluster) (keychaindb_members{state="SERVING"} and ignoring (state) keychaindb_raft_is_leader == 1)
-          < max by (job, namespace, cluster) (keychaindb_raft_members and keychaindb_raft_is_leader == 1)
+          < max by (job, namespace, cluster) ((keychaindb_raft_members - keychaindb_raft_members_outside_chain or keychaindb_raft_members) and keychaindb_raft_is_leader == 1)
           and on (job, namespace, cluster) keychaindb_build_info{role="server"}
         for: 5m
         labels:
@@ -333,6 +334,17 @@ groups:
           summary: "only {{ $value }} of the voting servers hold a copy"
           description: "The cluster tolerates fewer failures than its size promises."
           runbook: docs/alerts.md#copiesfew
+      - alert: OneCopy
+        expr: >-
+          max by (job, namespace, cluster) (keychaindb_members{state="SERVING"}
+            and ignoring (state) (keychaindb_raft_is_leader == 1 and keychaindb_witnesses == 1 and keychaindb_min_copies == 1)) == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "writes have one copy"
+          description: "One server goes on with the witness. If its disk dies, the writes since the other server left are lost."
+          runbook: docs/alerts.md#onecopy
       - alert: ClockDiffers
         expr: "max by (job, namespace, cluster, member) (abs(keychaindb_member_clock_ahead_seconds)) > 0"
         for: 2m

@@ -263,6 +263,79 @@ tests:
       - expr: count by (cluster) (ALERTS{alertname="CopiesFew",alertstate="firing"})
         eval_time: 11m
         exp_samples: *only-a
+  - name: five servers vote, and the chain lacks one of its three
+    interval: 15s
+    input_series:
+      - series: 'keychaindb_members{cluster="a",state="SERVING"}'
+        values: "2x50"
+      - series: 'keychaindb_members{cluster="b",state="SERVING"}'
+        values: "3x50"
+      - series: 'keychaindb_raft_members{cluster="a"}'
+        values: "5x50"
+      - series: 'keychaindb_raft_members{cluster="b"}'
+        values: "5x50"
+      - series: 'keychaindb_raft_members_outside_chain{cluster="a"}'
+        values: "2x50"
+      - series: 'keychaindb_raft_members_outside_chain{cluster="b"}'
+        values: "2x50"
+      - series: 'keychaindb_raft_is_leader{cluster="a"}'
+        values: "1x50"
+      - series: 'keychaindb_raft_is_leader{cluster="b"}'
+        values: "1x50"
+      - series: 'keychaindb_build_info{cluster="a",role="server"}'
+        values: "1x50"
+      - series: 'keychaindb_build_info{cluster="b",role="server"}'
+        values: "1x50"
+    promql_expr_test:
+      - expr: count by (cluster) (ALERTS{alertname="CopiesFew",alertstate="firing"})
+        eval_time: 11m
+        exp_samples: *only-a
+  - name: one of two servers goes on with the witness
+    interval: 15s
+    input_series:
+      - series: 'keychaindb_members{cluster="a",state="SERVING"}'
+        values: "1x50"
+      - series: 'keychaindb_members{cluster="b",state="SERVING"}'
+        values: "2x50"
+      - series: 'keychaindb_witnesses{cluster="a"}'
+        values: "1x50"
+      - series: 'keychaindb_witnesses{cluster="b"}'
+        values: "1x50"
+      - series: 'keychaindb_min_copies{cluster="a"}'
+        values: "1x50"
+      - series: 'keychaindb_min_copies{cluster="b"}'
+        values: "1x50"
+      - series: 'keychaindb_raft_is_leader{cluster="a"}'
+        values: "1x50"
+      - series: 'keychaindb_raft_is_leader{cluster="b"}'
+        values: "1x50"
+    promql_expr_test:
+      - expr: count by (cluster) (ALERTS{alertname="OneCopy",alertstate="firing"})
+        eval_time: 11m
+        exp_samples: *only-a
+  - name: a lone server has no witness
+    interval: 15s
+    input_series:
+      - series: 'keychaindb_members{cluster="a",state="SERVING"}'
+        values: "1x50"
+      - series: 'keychaindb_members{cluster="b",state="SERVING"}'
+        values: "1x50"
+      - series: 'keychaindb_witnesses{cluster="a"}'
+        values: "1x50"
+      - series: 'keychaindb_witnesses{cluster="b"}'
+        values: "0x50"
+      - series: 'keychaindb_min_copies{cluster="a"}'
+        values: "1x50"
+      - series: 'keychaindb_min_copies{cluster="b"}'
+        values: "1x50"
+      - series: 'keychaindb_raft_is_leader{cluster="a"}'
+        values: "1x50"
+      - series: 'keychaindb_raft_is_leader{cluster="b"}'
+        values: "1x50"
+    promql_expr_test:
+      - expr: count by (cluster) (ALERTS{alertname="OneCopy",alertstate="firing"})
+        eval_time: 11m
+        exp_samples: *only-a
   - name: a clock is behind
     interval: 15s
     input_series:

@@ -2,6 +2,7 @@ import type { Cancel, Clock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { BatchReader } from '../base/message-reader.js';
 import {
+  type ChainStatusResponse,
   CoordinatorService,
   type View,
   type WatchViewsRequest,
@@ -38,6 +39,8 @@ export interface ApiParts {
   readonly limits: OperationLimits;
   /** As in `ChainStatusResponse`: a separate proxy sends no heartbeat that could report its flags. */
   readonly clientAuthUnset?: string | undefined;
+  /** V5: the status by the view that the node of this server has stored; undefined: there is none. */
+  readonly storedStatus?: (timeoutMs: number) => Promise<ChainStatusResponse | undefined>;
 }
 
 /** KV for clients. */
@@ -137,7 +140,8 @@ export function relayedMethods({
   proxy,
   cluster,
   clientAuthUnset,
-}: Pick<ApiParts, 'proxy' | 'cluster' | 'clientAuthUnset'>): readonly Method[] {
+  storedStatus,
+}: Pick<ApiParts, 'proxy' | 'cluster' | 'clientAuthUnset' | 'storedStatus'>): readonly Method[] {
   const { getMembers, chainStatus, clusterStatus, watchViews, heartbeat, ...others } =
     CoordinatorService;
   return [
@@ -147,10 +151,10 @@ export function relayedMethods({
     unary(getMembers, async (call, { stale }) => ({
       view: await cluster.members(call.timeoutMs, stale),
     })),
-    unary(chainStatus, async (call, request) => ({
-      ...(await cluster.call(chainStatus, request, call.timeoutMs)),
-      clientAuthUnset,
-    })),
+    unary(chainStatus, async ({ timeoutMs }, request) => {
+      const stored = request.stored === true ? await storedStatus?.(timeoutMs) : undefined;
+      return { ...(stored ?? (await cluster.chainStatus(timeoutMs))), clientAuthUnset };
+    }),
     unary(clusterStatus, (call) => cluster.status(call.timeoutMs)),
     stream(watchViews, (_call, channel) => sendViews(proxy, channel)),
     stream(heartbeat, (_call, channel) => {

@@ -2,7 +2,7 @@ import { distinctUntilChanged, filter, map, mergeMap, pairwise, skipUntil, skipW
 import { toHex } from '../base/bytes.js';
 import type { Cancel } from '../base/clock.js';
 import type { Member, MemberState, View } from '../gen/keychaindb/v1/coordinator.js';
-import { isServing, isShort } from '../model/view.js';
+import { isServing, isShort, nodesOf } from '../model/view.js';
 import { proposalsMax, uncommittedBytesMax } from '../raft/limits.js';
 import type { RaftMember, RaftStatus } from '../raft/raft.js';
 import type { RaftHandle } from '../raft/runtime.js';
@@ -208,11 +208,12 @@ export function auditMembers(raft: RaftMember, registry: RegistryMachine, audit:
     skipWhile(({ leader, term }) => leader === undefined || raft.appliedEntry.at.generation < term),
     distinctUntilChanged((a, b) => a.applied === b.applied),
     map(() => {
-      const { members, others } = registry.state.view;
+      const { members, others, witness } = registry.state.view;
       const nodes = [...members, ...others].map((m) => [`node ${m.id}`, m.address] as const);
       const { members: voters } = raft.appliedEntry.group;
       return new Map<string, string>([
         ...nodes,
+        ...(witness ? [[`witness ${witness.id}`, witness.address] as const] : []),
         ...voters.map((m) => [`coordinator ${m.id}`, m.address] as const),
       ]);
     }),
@@ -246,6 +247,7 @@ const ofChain: MetricTable<CoordinatorHandle> = {
     'The members that must serve before a write is taken.',
     (c) => c.view?.minCopies ?? 1,
   ],
+  witnesses: ['1 if the cluster has a witness.', (c) => c.view?.witness !== undefined],
   view_short: [
     '1 while fewer members serve: writes and strong reads wait.',
     (c) => isShort(c.view),
@@ -273,6 +275,16 @@ const ofChain: MetricTable<CoordinatorHandle> = {
   ],
 };
 
+const ofVoters: MetricTable<{ readonly raft: RaftStatus; readonly view: View | undefined }> = {
+  raft_members_outside_chain: [
+    'Coordinators of servers that are not meant to serve: the witness, and members beyond `chain length`.',
+    ({ raft, view }) => {
+      const outside = [...nodesOf(view).filter(({ surplus }) => surplus), view?.witness];
+      return raft.group.members.filter((m) => outside.some((o) => o?.address === m.address)).length;
+    },
+  ],
+};
+
 /** The metrics of a coordinator (docs/reference/metrics.md). */
 export function coordinatorMetrics(
   metrics: Metrics,
@@ -283,6 +295,7 @@ export function coordinatorMetrics(
   metrics.requests(meter);
   metrics.table(ofRaft, () => raft.status);
   metrics.table(ofChain, () => coordinator);
+  metrics.table(ofVoters, () => ({ raft: raft.status, view: coordinator.view }));
   const evictions = countEvictions(raft, coordinator);
   metrics.table(ofEvictions, () => evictions);
   metrics.queues(() => [

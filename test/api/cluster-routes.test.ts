@@ -100,6 +100,10 @@ t.test('the chain gets another order and another length', async (t) => {
   for (const body of ['{}', '{"length":-1}', '{"length":1e10}']) {
     t.match((await length(body)).body, { code: 3, message: /^length: / }, body);
   }
+  const zones = (body: string) => ask(fake, 'PUT', '/v1/chain/zones', { body });
+  t.same((await zones('{"zones":["east","west"]}')).body, {});
+  t.same(fake.changes.slice(-1), ['zones east west']);
+  t.match((await zones('{"zones":"east"}')).body, { code: 3, message: /^zones: / });
 });
 
 t.test('the chain is recovered without the members that are named as lost', async (t) => {

@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import t from 'tap';
 import { type StatusReport, statusReport } from '../../src/api/status/report.js';
+import { silentGroup, storedStatus } from '../../src/api/status/stored.js';
 import { statusScreen } from '../../src/cmd/verbs/status-screen.js';
 import { emptyRegistry } from '../../src/coordinator/registry/registry-state.js';
 import {
@@ -13,6 +14,7 @@ import {
   type ProcessHealth,
   type RefusedProcess,
   Standing,
+  type View,
 } from '../../src/gen/keychaindb/v1/coordinator.js';
 import { statusPage, withProblemTable } from '../../tools/docs/problems.js';
 import { memberOf, view, viewOf } from '../support/views.js';
@@ -391,6 +393,10 @@ t.test('advice about length and zones leaves a cluster healthy', async (t) => {
     [serving('a'), serving('b'), spare('r')].map((m, at) => ({ ...m, zone: zones[at] }));
   t.same(adviceOf(inZones('xxy'), 2), ['zone-shared: keychaindb chain remove b']);
   for (const zones of ['xxx', 'xyz', 'xx', '']) t.same(adviceOf(inZones(zones), 2), [], zones);
+  t.same(adviceOf(inZones('xxy'), 0), [], 'a length would let the remote replica in');
+  t.same(adviceOf(inZones('xyy'), 0), ['length-unset: keychaindb chain length 2']);
+  const nearAndFar = [...inZones('xxy'), { ...spare('s'), zone: 'x' }];
+  t.same(adviceOf(nearAndFar, 0), ['length-unset: keychaindb chain zones x']);
 });
 
 t.test('a tie is one problem, with a command for each copy', async (t) => {
@@ -560,4 +566,74 @@ t.test('a store that has diverged is a problem, and one of a recovery is advice'
   t.match(reportWith('diverged').problems, [{ kind: 'store-diverged', id: 'a' }]);
   t.same(reportWith('recovered').problems, []);
   t.ok(reportWith('recovered').advice.some(({ kind }) => kind === 'store-quarantined'));
+});
+
+/** Each node and the witness has a coordinator, and all run but those that are down. */
+function reportOfServers(shown: View, down: readonly string[] = []): StatusReport {
+  const ids = [...shown.members, ...shown.others, ...(shown.witness ? [shown.witness] : [])].map(
+    ({ id }) => id,
+  );
+  const replica = { current: true, source: 'a' };
+  const nodes = ids.flatMap((id) => (down.includes(id) ? [] : node(id, { replica })));
+  const coordinators = ids.map((id) => coordinator(id, { answered: !down.includes(id) }));
+  return statusReport(
+    { view: shown, nodes, refused: [], strangers: [], evictions: [] },
+    { members: {}, leader: 'a', term: 4, coordinators, heard: [] },
+  );
+}
+
+t.test('a witness is a server without a copy', async (t) => {
+  const witness = { id: 'w', address: 'w:1' };
+  const whole = reportOfServers({ ...view(7, 'a b'), witness });
+  t.same(problemsOf(whole), []);
+  t.same(whole.copies, { count: 2, minimum: 1, mayStop: ['a', 'b', 'w'] });
+  t.match(statusScreen(whole), /^Healthy: 2 of 2 servers serve\.\n[^$]*\nw +w:1 +voting +witness/);
+  const without = reportOfServers({ ...view(7, 'a b'), witness }, ['w']);
+  t.match(without.problems, [{ kind: 'coordinator-silent', message: 'witness w is down' }]);
+  t.same(without.copies.mayStop, []);
+  const others = [memberOf('b', MemberState.OFFLINE)];
+  const alone = reportOfServers({ ...view(7, 'a'), others, witness }, ['b']);
+  t.same(problemsOf(alone), ['node-silent b', 'one-copy a']);
+});
+
+t.test(
+  'a member may stop if a surplus one can stand in, and a low length has its price',
+  async (t) => {
+    const ofFive = (members: string, others: string): View => {
+      const { others: waiting, ...rest } = view(7, members, others);
+      const { length } = rest.members;
+      const surplus = waiting.map((m) => ({ ...m, spare: true, surplus: true }));
+      return {
+        ...rest,
+        others: surplus,
+        length,
+        minCopies: length,
+        membersAtLength: 5,
+        ofServers: true,
+        records: 4,
+      };
+    };
+    const three = reportOfServers(ofFive('a b c', 'd e'));
+    t.same([three.problems, three.advice, three.copies.mayStop], [[], [], [...'abcde']]);
+    t.match(reportOfServers(ofFive('a b', 'c d e')).advice, [
+      { kind: 'length-low', steps: [{ command: 'keychaindb chain length 3' }] },
+    ]);
+  },
+);
+
+t.test('a replica that reaches no coordinator shows its copy, and names recover', async (t) => {
+  // The replica has started again since it has stored the view.
+  const own = { id: 'r', incarnation: 2, index: 12, watermark: 12, revision: 9, version: '0.6.0' };
+  const chain = storedStatus(view(7, 'a b c', 'r~spare s~spare'), own, ['a:1', 'b:1', 'c:1']);
+  const report = statusReport(chain, silentGroup(chain));
+  t.same(
+    report.servers.map(({ id, state }) => `${id} ${state}`),
+    ['a down', 'b down', 'c down', 's unknown', 'r spare'],
+  );
+  t.same(problemsOf(report), ['no-leader']);
+  t.match(report.problems[0], {
+    message: /\(a, b, c\).*revision 9$/,
+    steps: [{ command: '' }, { command: 'keychaindb recover', irreversible: true }],
+  });
+  t.notMatch(statusScreen(report), 'copies');
 });

@@ -175,6 +175,14 @@ export class PlayedChain {
     this.#nodes = nodesOf(registry.state.view).map(({ id }) => new PlayedNode(id, coordinator));
   }
 
+  get view(): View {
+    return this.#coordinator.view ?? rethrow(new Error('no view'));
+  }
+
+  get operator(): CoordinatorHandle['operator'] {
+    return this.#coordinator.operator;
+  }
+
   node(id: string): PlayedNode {
     return this.#nodes.find((node) => node.id === id) ?? rethrow(new Error(`no node ${id}`));
   }

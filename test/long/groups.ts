@@ -170,7 +170,7 @@ export const groups: Readonly<Record<string, Group>> = {
   },
   manual: {
     paths: ['docs', 'src/cmd', 'src/api/status', 'packaging/systemd'],
-    files: ['manual'],
+    files: ['manual', 'regions'],
   },
   packaging: {
     paths: [

@@ -68,7 +68,7 @@ t.test('a server is a spare if it asks for that, or if the chain is full', async
   await client.put('before', 'the spares');
   await start('spare-1', '--spare', '--zone', 'far');
   await answers('spare-1', '/readyz?node');
-  t.match((await healthy()).advice, [{ kind: 'length-unset' }]);
+  t.same((await healthy()).advice, [], 'a length would let the far replica into the chain');
   await client.setChainLength(3);
   await start('spare-2', '--workers', '2');
   await answers('spare-2', '/readyz?node');

@@ -145,6 +145,7 @@ export function membersJson(view: View): string {
       length: view.length,
       members: members.map(memberOf),
       others: others.map(memberOf),
+      witness: view.witness && { id: view.witness.id, address: view.witness.address },
     },
   });
 }

@@ -31,7 +31,13 @@ export const clusterRoutes: readonly ApiRoute[] = [
     says: 'Show the chain, head to tail',
     query: partial({ stale: flag }),
     answer: answer({
-      configuration: answer({ version: long, length: schema.whole, members, others: members }),
+      configuration: answer({
+        version: long,
+        length: schema.whole,
+        members,
+        others: members,
+        witness: optional(answer({ id: text, address: text })),
+      }),
     }),
     async run({ cluster, timeoutMs, query }) {
       return json(membersJson(await cluster.members(timeoutMs, query.stale)));

@@ -1,5 +1,14 @@
 import { option } from '../../base/shell-command.js';
-import { holdsPlace, isFed, isReplica } from '../../model/view.js';
+import type { View } from '../../gen/keychaindb/v1/coordinator.js';
+import {
+  holdsPlace,
+  isFed,
+  isFullMember,
+  isReplica,
+  majorityCopies,
+  mayEnter,
+  nodesOf,
+} from '../../model/view.js';
 import type { Participant } from './participants.js';
 
 import {
@@ -92,26 +101,53 @@ function recoveryStep(situation: Situation): Step[] {
 }
 
 export function lengthAdvice(situation: Situation): readonly Problem[] {
-  const { participants, chain } = situation;
-  if ((chain.view?.length ?? 0) > 0) return zoneAdvice(situation);
-  const all = participants.map(({ member }) => member);
-  const full = new Set(all.flatMap(({ id, spare }) => (spare ? [] : id))).size;
-  const set = (length: number): Step =>
-    step('set a length', clientCommand(situation, ['chain', 'length'], [String(length)]));
-  if (full > longChain) {
-    const message = `every write waits for ${full} members. With a length, further ones join as read replicas; present members stay until they are removed`;
-    return [persistent('chain-long', '', message, [set(longChain)])];
+  const { view } = situation.chain;
+  if (view === undefined) return [];
+  if (view.length > 0) return [...lowLengthAdvice(view, situation), ...zoneAdvice(view, situation)];
+  const full = nodesOf(view).filter(isFullMember);
+  if (full.length > longChain) {
+    const message = `every write waits for ${full.length} members. With a length, the further ones become spares`;
+    return [persistent('chain-long', '', message, [setLength(longChain, situation)])];
   }
-  if (full === 0 || !all.some(isReplica)) return [];
+  // V5: a length would let a replica of another region into the chain, unless the zones are named.
+  const zones = [...new Set(full.map(({ zone }) => zone))];
+  const replicas = nodesOf(view).filter((m) => isReplica(m) && mayEnter(view, m));
+  const near = replicas.filter(({ zone }) => zones.includes(zone));
+  const named = zones.filter((zone) => zone !== undefined);
+  const isMixed = near.length < replicas.length;
+  if (near.length === 0 || (isMixed && named.length < zones.length)) return [];
   const message = 'no chain length is set, so no spare steps in when a member fails';
-  return [persistent('length-unset', '', message, [set(full)])];
+  const keepOut = step(
+    'keep the replicas of other zones out of the chain, and run status again',
+    clientCommand(situation, ['chain', 'zones'], named),
+  );
+  const next = isMixed ? keepOut : setLength(full.length, situation);
+  return [persistent('length-unset', '', message, [next])];
+}
+
+function setLength(length: number, situation: Situation): Step {
+  return step('set a length', clientCommand(situation, ['chain', 'length'], [String(length)]));
+}
+
+/** V2: a length below the default minimum lowers it. */
+function lowLengthAdvice(view: View, situation: Situation): readonly Problem[] {
+  const { length, membersAtLength, minCopiesOverride, ofServers } = view;
+  if (!ofServers || membersAtLength === undefined || minCopiesOverride !== undefined) return [];
+  const members = nodesOf(view).filter((m) => isFullMember(m) && mayEnter(view, m));
+  const usual = majorityCopies(view, members.length);
+  if (length >= usual) return [];
+  const copies = length === 1 ? '1 copy' : `${length} copies`;
+  const message = `a write has ${copies}, so the loss of a minority of the servers can lose acknowledged writes. With a length of ${usual} it can't`;
+  return [persistent('length-low', '', message, [setLength(usual, situation)])];
 }
 
 /** The coordinators never displace a full member for its zone, so the operator has to. */
-function zoneAdvice(situation: Situation): readonly Problem[] {
+function zoneAdvice(view: View, situation: Situation): readonly Problem[] {
   const all = situation.participants.map(({ member }) => member);
   const serving = all.filter(holdsPlace);
-  const free = all.find((m) => isReplica(m) && m.zone && !serving.some((s) => s.zone === m.zone));
+  const free = all
+    .filter((m) => isReplica(m) && !isFullMember(m) && mayEnter(view, m))
+    .find((m) => m.zone && !serving.some((s) => s.zone === m.zone));
   const groups = serving.map(({ zone }) => serving.filter((m) => zone && m.zone === zone));
   const shared = groups.find((group) => group.length > 1) ?? [];
   const last = shared.findLast(({ spare }) => !spare);

@@ -1,6 +1,7 @@
 import { commandLine } from '../../base/shell-command.js';
 import type { CoordinatorStatus } from '../../gen/keychaindb/v1/coordinator.js';
 import { holdsPlace } from '../../model/view.js';
+import { witnessVote } from './participants.js';
 
 import {
   addition,
@@ -23,7 +24,9 @@ const lagMax = 1_000;
 /** The problems of the group, and of the coordinators that run outside a server. */
 export function coordinatorProblems(situation: Situation): readonly Problem[] {
   const separate = situation.cluster.coordinators.filter(
-    (coordinator) => !situation.participants.some((each) => each.coordinator === coordinator),
+    (coordinator) =>
+      coordinator !== witnessVote(situation) &&
+      !situation.participants.some((each) => each.coordinator === coordinator),
   );
   return [
     ...separate.flatMap((each) => coordinatorProblem(each, undefined, situation) ?? []),

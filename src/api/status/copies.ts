@@ -1,6 +1,6 @@
-import type { View } from '../../gen/keychaindb/v1/coordinator.js';
-import { isShort, servingOf } from '../../model/view.js';
-import type { Participant } from './participants.js';
+import type { CoordinatorStatus, View } from '../../gen/keychaindb/v1/coordinator.js';
+import { isReplica, isShort, mayEnter, servingOf } from '../../model/view.js';
+import { type Participant, witnessVote } from './participants.js';
 import {
   clientCommand,
   hasMajority,
@@ -27,14 +27,31 @@ export function copiesReport(situation: Situation): CopiesReport {
     ({ heard }) => heard?.damage === '' && !heard.store?.disputes.length,
   );
   const voters = cluster.coordinators.filter(({ learner }) => !learner);
-  const mayStop = participants.filter(({ member: { id }, coordinator, isDown }) => {
-    const copiesLeft = intact.filter(({ member }) => member.id !== id).length;
+  const keepsQuorum = (coordinator: CoordinatorStatus | undefined): boolean => {
     const votesLeft = voters.filter((voter) => voter.answered && voter !== coordinator).length;
-    const keepsQuorum = hasMajority(situation) && 2 * votesLeft > voters.length;
-    return !isDown && copiesLeft >= minimum && keepsQuorum;
+    return hasMajority(situation) && 2 * votesLeft > voters.length;
+  };
+  const holders = [...intact, ...participants.filter((each) => mayStandIn(each, chain.view))];
+  const mayStop = participants.filter(({ member: { id }, coordinator, isDown }) => {
+    const copiesLeft = holders.filter(({ member }) => member.id !== id).length;
+    return !isDown && copiesLeft >= minimum && keepsQuorum(coordinator);
   });
   const ids = new Set(mayStop.map(({ member }) => member.id));
+  const [witness, vote] = [chain.view?.witness, witnessVote(situation)];
+  if (witness && vote?.answered && keepsQuorum(vote)) ids.add(witness.id);
   return { count: copies.length, minimum, mayStop: [...ids].sort() };
+}
+
+/** V3: it joins before a member stops. */
+function mayStandIn({ member, heard, isDown }: Participant, view: View | undefined): boolean {
+  const isCurrent = !isDown && heard?.replica?.current === true;
+  return (
+    view !== undefined &&
+    member.surplus === true &&
+    isReplica(member) &&
+    mayEnter(view, member) &&
+    isCurrent
+  );
 }
 
 function hasCopy({ member, heard, isDown }: Participant, view: View | undefined): boolean {
@@ -45,7 +62,8 @@ function hasCopy({ member, heard, isDown }: Participant, view: View | undefined)
 export function copiesProblems(situation: Situation): readonly Problem[] {
   const { chain, participants } = situation;
   const { count, minimum } = copiesReport(situation);
-  if (!isShort(chain.view) || count === 0) return [];
+  if (!isShort(chain.view)) return oneCopyProblems(situation);
+  if (count === 0) return [];
   const message = `writes and strong reads wait: they need ${minimum} copies of the data, and the chain has ${count}`;
   const coming = participants.filter((each) => !hasCopy(each, chain.view) && !each.isDown);
   const lower = clientCommand(situation, ['chain', 'min-copies'], [String(count)]);
@@ -56,4 +74,14 @@ export function copiesProblems(situation: Situation): readonly Problem[] {
   );
   const steps = hasMajority(situation) ? [first, risk] : [first];
   return [{ ...persistent('view-short', '', message, steps), passing: isComing }];
+}
+
+/** V2: a witness lets one server go on alone. */
+function oneCopyProblems(situation: Situation): readonly Problem[] {
+  const { view } = situation.chain;
+  const [only, other] = servingOf(view);
+  if (view?.witness === undefined || only === undefined || other !== undefined) return [];
+  const message = `only ${only.id} gets the writes: they are lost if its disk dies before another server has caught up`;
+  const steps = [step('bring another server into the chain')];
+  return [persistent('one-copy', only.id, message, steps)];
 }

@@ -4,7 +4,7 @@ import {
   type NodeStatus,
   type Slowness,
 } from '../../gen/keychaindb/v1/coordinator.js';
-import { holdsPlace, isFed, isReplica } from '../../model/view.js';
+import { holdsPlace, isFed, isFullMember, isReplica } from '../../model/view.js';
 import { hasReplicas } from '../../rpc/streams/protocol-version.js';
 import { lastServingProblem } from './chain-problems.js';
 import { coordinatorProblem } from './coordinator-problems.js';
@@ -105,7 +105,7 @@ const slowCauses: Readonly<Record<string, { readonly what: string; readonly chec
 };
 
 function slowProblem({ member }: Participant, slow: Slowness, situation: Situation): Problem {
-  const { id, address, spare } = member;
+  const { id, address } = member;
   const { cause, delayMs, othersMs, probationSeconds } = slow;
   const { what = 'is late by #', check = 'machine' } = slowCauses[cause] ?? {};
   const measured = `${id} ${what.replace('#', `${delayMs} ms`)}; the others need at most ${othersMs} ms`;
@@ -114,7 +114,7 @@ function slowProblem({ member }: Participant, slow: Slowness, situation: Situati
   const message = `${measured}. It is out of the chain until it has been well for ${probationSeconds} s more`;
   const add = clientCommand(
     situation,
-    ['chain', 'add', ...(spare ? ['--spare'] : [])],
+    ['chain', 'add', ...(isFullMember(member) ? [] : ['--spare'])],
     [id, address],
   );
   return persistent('node-slow', id, message, [repair, step('or admit it at once', add)]);
@@ -122,7 +122,8 @@ function slowProblem({ member }: Participant, slow: Slowness, situation: Situati
 
 function downProblem(participant: Participant, situation: Situation): Problem {
   const { member, isServer, coordinator } = participant;
-  const { id, spare } = member;
+  const { id } = member;
+  const spare = !isFullMember(member);
   const removal = clientCommand(situation, [isServer ? 'member' : 'chain', 'remove'], [id]);
   const steps = [restart(id)];
   // A spare has no vote that could be lost with its disk.

@@ -55,7 +55,8 @@ export function participantsOf(
     ...others.filter((other) => !members.some((m) => substitutes(other, m))),
   ];
   const hasOnlyServers =
-    coordinators.length > 0 && coordinators.every((c) => all.some((m) => m.address === c.address));
+    coordinators.length > 0 &&
+    coordinators.every((c) => [...all, view?.witness].some((m) => m?.address === c.address));
   return all.map((member) => {
     const heard = heardOf(member, nodes);
     const other = others.find((each) => substitutes(each, member));
@@ -71,6 +72,14 @@ export function participantsOf(
       isDown: member.state === MemberState.OFFLINE || (isSilent && (isUnanswered || leader === '')),
     };
   });
+}
+
+/** The coordinator of the witness. */
+export function witnessVote(of: {
+  readonly chain: ChainStatusResponse;
+  readonly cluster: ClusterStatusResponse;
+}): CoordinatorStatus | undefined {
+  return of.cluster.coordinators.find(({ address }) => address === of.chain.view?.witness?.address);
 }
 
 function substitutes(other: Member, { state, id, storeId }: Member): boolean {

@@ -53,6 +53,12 @@ const rows = {
     meaning:
       'Fewer members serve than the [minimum of copies](membership.md#the-minimum-of-copies), so writes and strong reads wait.',
   },
+  'one-copy': {
+    severity: 'unhealthy',
+    alert: 'OneCopy',
+    meaning:
+      'A [witness](regions.md#two-servers-and-a-witness) lets one server take writes alone, so they have one copy.',
+  },
   'last-serving': {
     severity: 'unhealthy',
     alert: 'NoServingNode',
@@ -241,7 +247,13 @@ const rows = {
   },
   'length-unset': {
     severity: 'advice',
-    meaning: 'You have not set a `chain length`, so replicas do not replace failed members.',
+    meaning:
+      'You have not set a `chain length`, so replicas in the zones of the members do not replace failed ones.',
+  },
+  'length-low': {
+    severity: 'advice',
+    meaning:
+      'The `chain length` is below a majority of the servers, so the loss of a minority can lose writes.',
   },
   'zone-shared': {
     severity: 'advice',

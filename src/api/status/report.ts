@@ -2,7 +2,6 @@ import {
   type ChainStatusResponse,
   type ClusterStatusResponse,
   type CoordinatorStatus,
-  type Member,
   MemberState,
   type NodeVitals,
   type QuarantineStatus,
@@ -19,7 +18,7 @@ import { lifeProblems } from './life-problems.js';
 import { limitProblems } from './limit-problems.js';
 import { stallProblems } from './link-problems.js';
 import { memberProblems } from './member-problems.js';
-import { noSpaceOf, type Participant, participantsOf } from './participants.js';
+import { noSpaceOf, type Participant, participantsOf, witnessVote } from './participants.js';
 import { type Severity, severityOf } from './problem-kinds.js';
 import type { Problem, Situation } from './problems.js';
 import { processProblems, versionProblems, withoutRemovals } from './processes.js';
@@ -27,7 +26,9 @@ import { securityProblems } from './security-problems.js';
 import { spaceProblems } from './space-problems.js';
 import { standbyProblems } from './standby.js';
 import { disputeProblems } from './store-problems.js';
+import { storedProblem } from './stored.js';
 import { strangerAdvice, strangerProblems } from './strangers.js';
+import { witnessProblems } from './witness.js';
 
 /** The overview for an operator: `keychaindb status -o json` and GET /v1/status (docs/cli.md). */
 export interface StatusReport {
@@ -36,6 +37,8 @@ export interface StatusReport {
   readonly lineage: string;
   /** The number of members that spares fill the chain up to; 0: not set. */
   readonly length: number;
+  /** The zones that the chain stays in, head first; empty: any. */
+  readonly zones: readonly string[];
   readonly copies: CopiesReport;
   /** The coordinators' leader; empty: none. */
   readonly leader: string;
@@ -75,6 +78,8 @@ export interface NodeRow {
   readonly drained: boolean;
   /** The node is a read replica, and is in the chain only while that is shorter than its length. */
   readonly spare: boolean;
+  /** The spare is a full member that the chain's length has no room for: it keeps its vote. */
+  readonly surplus: boolean;
   /** '' if none is named. */
   readonly zone: string;
   /** The node's source, and whether the node answers strong reads; `null` if it serves in the chain, or is not fed. */
@@ -148,14 +153,14 @@ export interface CoordinatorRow {
   readonly lag: string;
 }
 
-/** A server: the node with the same id, and the coordinator in its process. */
+/** A server: the node with the same id, and the coordinator in its process. A witness has no node. */
 export interface ServerRow {
   readonly id: string;
   /** For the other servers. */
   readonly address: string;
-  /** serving, joining, waiting, drained, spare or down. */
+  /** serving, joining, waiting, drained, spare or down; voting for a witness; unknown if no coordinator answers. */
   readonly state: string;
-  /** Its role in the chain, as in `NodeRow`. */
+  /** Its role in the chain, as in `NodeRow`; or witness. */
   readonly role: string;
   readonly zone: string;
   /** The id of its coordinator; '' if it runs none. */
@@ -170,10 +175,9 @@ export function statusReport(
   connection: readonly string[] = [],
 ): StatusReport {
   const { view } = chain;
-  const members = view?.members ?? [];
   const participants = participantsOf(chain, cluster);
   const situation = { chain, cluster, participants, connection };
-  const found = problemsIn(situation);
+  const found = chain.stored === undefined ? problemsIn(situation) : [storedProblem(situation)];
   const having = (severity: Severity): Problem[] =>
     found.filter((problem) => severityOf(problem) === severity);
   // A restarted server is listed twice until its former process is evicted.
@@ -186,12 +190,13 @@ export function statusReport(
     epoch: String(view?.epoch ?? 0),
     lineage: String(view?.lineage ?? 0),
     length: view?.length ?? 0,
+    zones: view?.zones?.names ?? [],
     copies: copiesReport(situation),
     leader: cluster.leader,
     term: String(cluster.term),
     noSpace: noSpaceOf(chain),
     archive: archiveReport(situation),
-    servers: servers.map((server) => serverRow(server, members)),
+    servers: [...servers.map((server) => serverRow(server, chain)), ...witnessRows(situation)],
     nodes: participants.map((participant) => nodeRow(participant, chain)),
     coordinators: cluster.coordinators.map(coordinatorRow),
     problems: [...having('unhealthy'), ...having('warning')],
@@ -212,6 +217,7 @@ function problemsIn(situation: Situation): readonly Problem[] {
     ...disputeProblems(situation),
     ...processProblems(situation),
     ...ofMembers,
+    ...witnessProblems(situation),
     ...coordinatorProblems(situation),
     ...chainProblems(situation, ofMembers),
     ...stallProblems(situation, ofMembers),
@@ -227,17 +233,27 @@ function problemsIn(situation: Situation): readonly Problem[] {
   ]);
 }
 
-function serverRow(server: Participant, members: readonly Member[]): ServerRow {
-  const { member, heard, coordinator } = server;
+function serverRow(server: Participant, { view, stored }: ChainStatusResponse): ServerRow {
+  const { member, heard, coordinator, isDown } = server;
+  const isUnknown = stored !== undefined && heard === undefined && !isDown;
   return {
     id: member.id,
     address: member.address,
-    state: stateOf(server),
-    role: roleOf(member, { members }),
+    state: isUnknown ? 'unknown' : stateOf(server),
+    role: roleOf(member, { members: view?.members ?? [] }),
     zone: member.zone ?? '',
     coordinator: coordinator?.id ?? '',
     version: heard?.version ?? coordinator?.version ?? '',
   };
+}
+
+function witnessRows(situation: Situation): readonly ServerRow[] {
+  const witness = situation.chain.view?.witness;
+  if (witness === undefined) return [];
+  const { id, address, zone = '' } = witness;
+  const { id: coordinator = '', version = '', answered, learner } = witnessVote(situation) ?? {};
+  const state = answered ? (learner ? 'joining' : 'voting') : 'down';
+  return [{ id, address, state, role: 'witness', zone, coordinator, version }];
 }
 
 function stateOf({ member, isDown, substitute }: Participant): string {
@@ -255,7 +271,7 @@ function nodeRow({ member, heard }: Participant, chain: ChainStatusResponse): No
   const { id, address, incarnation, since, drained, spare, note, zone = '' } = member;
   return {
     ...{ id, address, state: stateName(member.state), role: roleOf(member, { members }) },
-    ...{ drained, spare, zone, note },
+    ...{ drained, spare, surplus: member.surplus === true, zone, note },
     replica: heard?.replica ?? null,
     incarnation: String(incarnation),
     since: since === 0 ? '' : new Date(since).toISOString(),

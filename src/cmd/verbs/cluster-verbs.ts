@@ -1,10 +1,11 @@
 import { membersJson, statusJson } from '../../api/json/json.js';
+import { KeychainError } from '../../base/errors.js';
 import { say } from '../../base/terminal-text.js';
 import type { ChangeOptions, KeychainClient } from '../../client/client.js';
 import { targetCopies } from '../../coordinator/registry/min-copies.js';
 import { encodeSnapshot, saveNew } from '../../copy/backup/cluster-snapshot.js';
 import type { CoordinatorStatus, View } from '../../gen/keychaindb/v1/coordinator.js';
-import { servingOf } from '../../model/view.js';
+import { nodesOf, servingOf } from '../../model/view.js';
 import { removeServer } from '../../rpc/retry/remove-server.js';
 import { stateName } from '../../telemetry/view-spans.js';
 import type { FlagsOf } from '../flags/command.js';
@@ -109,7 +110,7 @@ export const chain = group('chain', 'List and change the nodes of the chain.', [
     },
   }),
   clientCommand('length', {
-    help: 'Set how many members the chain should have. Further nodes join as replicas.',
+    help: 'Set how many members the chain should have. Further members become spares that vote, and new servers join as replicas.',
     examples: ['chain length 3'],
     args: {
       '<count>': {
@@ -121,6 +122,24 @@ export const chain = group('chain', 'List and change the nodes of the chain.', [
     async run(client, { count }, flags) {
       await client.setChainLength(count, epochOf(flags));
       sayDone(flags, count === 0 ? 'no spare steps in' : `spares fill the chain up to ${count}`);
+      const view = await client.members().catch(() => undefined);
+      if (view?.membersAtLength !== undefined) say(surplusNow(view));
+    },
+  }),
+  clientCommand('zones', {
+    help: 'Keep the chain in these zones, head first: no spare of another zone enters it.',
+    examples: ['chain zones east', 'chain zones --any'],
+    args: { '[zones...]': {} },
+    flags: {
+      ...changeFlags,
+      '--any': { help: 'Admit spares of any zone again.', default: false, variable: false },
+    },
+    async run(client, { zones = [] }, flags) {
+      if (flags.any === zones.length > 0)
+        throw new KeychainError('BAD_REQUEST', 'name the zones of the chain, or give --any');
+      await client.setChainZones(zones, epochOf(flags));
+      const which = flags.any ? 'any zone' : zones.join(', ');
+      sayDone(flags, `spares of ${which} may enter the chain, and it is sorted by zone`);
     },
   }),
   clientCommand('min-copies', {
@@ -141,7 +160,7 @@ export const chain = group('chain', 'List and change the nodes of the chain.', [
     },
   }),
   clientCommand('reorder', {
-    help: 'Give the serving nodes another order, head to tail.',
+    help: 'Give the serving nodes another order, head to tail. This ends the sorting by zone, until `chain zones`.',
     examples: ['chain reorder s2 s3 s1'],
     args: { '<ids...>': {} },
     flags: changeFlags,
@@ -297,6 +316,11 @@ function minimumNow(view: View): string {
   return `a write needs ${minCopies === 1 ? '1 copy' : `${minCopies} copies`} now${later}`;
 }
 
+function surplusNow(view: View): string {
+  const ids = nodesOf(view).flatMap(({ id, surplus }) => (surplus ? id : []));
+  return `members outside the chain: ${ids.sort().join(', ')}; ${minimumNow(view)}`;
+}
+
 function copiesLeft({ members }: View): string {
   const serving = servingOf({ members });
   const [only] = serving;
@@ -311,7 +335,7 @@ async function printMembers(client: KeychainClient, _: object, flags: ClientFlag
   print(flags.output === 'json' ? membersJson(view) : membersTable(view));
 }
 
-function membersTable({ members, others }: View): string {
+function membersTable({ members, others, witness }: View): string {
   const serving = servingOf({ members });
   const rows = [...members, ...others].map((m) => {
     const roles = [
@@ -320,9 +344,11 @@ function membersTable({ members, others }: View): string {
       serving.slice(1, -1).includes(m) && 'middle',
       m.drained && 'drained',
       m.spare && 'spare',
+      m.surplus && 'surplus',
     ];
     return [m.id, m.address, stateName(m.state), roles.filter(Boolean).join(', ')];
   });
+  if (witness !== undefined) rows.push([witness.id, witness.address, '-', 'witness']);
   return table(['NODE', 'ADDRESS', 'STATE', 'ROLE'], rows);
 }
 

@@ -17,7 +17,7 @@ export function statusScreen(report: StatusReport, details?: string): string {
   const blocks = [
     wrap(headline(report), ''),
     details ?? overview(report),
-    wrap(copiesText(report.copies), ''),
+    ...copiesLines(report).map((line) => wrap(line, '')),
     ...engineLines(report).map((line) => wrap(line, '')),
     ...checks(report),
     ...evictionLines(report).map((line) => wrap(line, '')),
@@ -33,13 +33,22 @@ function headline({ servers, nodes, problems }: StatusReport): string {
     problems.length === 0
       ? 'Healthy'
       : `${problems.length} problem${problems.length === 1 ? '' : 's'}`;
-  const [all, what] = servers.length === 0 ? [nodes, 'nodes'] : [servers, 'servers'];
+  const [all, what] =
+    servers.length === 0
+      ? [nodes, 'nodes']
+      : [servers.filter(({ role }) => role !== 'witness'), 'servers'];
   const serving = all.filter((each) => each.state.toLowerCase() === 'serving');
   const replicas = nodes.filter(({ role }) => role === 'replica');
   const current = replicas.filter(({ replica }) => replica?.current);
   const more =
     replicas.length > 0 ? `; ${current.length} of ${replicas.length} replicas are current` : '';
   return `${state}: ${serving.length} of ${all.length - replicas.length} ${what} serve${more}.`;
+}
+
+/** Nothing in a stored status, which knows of one copy only. */
+export function copiesLines({ copies, coordinators }: StatusReport): readonly string[] {
+  const isStored = coordinators.length > 0 && coordinators.every(({ answered }) => !answered);
+  return isStored ? [] : [copiesText(copies)];
 }
 
 /** Names the nodes only if they differ. Nothing if no node reports its engine. */

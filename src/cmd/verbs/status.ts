@@ -1,12 +1,17 @@
 import { archiveText } from '../../api/status/archive.js';
-import { copiesText } from '../../api/status/copies-text.js';
 import type { NodeRow, StatusReport } from '../../api/status/report.js';
 import { statusReport } from '../../api/status/report.js';
+import { silentGroup } from '../../api/status/stored.js';
 import { every, pause, systemClock } from '../../base/clock.js';
 import { isUnanswered, KeychainError } from '../../base/errors.js';
 import { exitCodes } from '../../base/exit-codes.js';
 import { say, textFor } from '../../base/terminal-text.js';
 import { clusterVerbs } from '../../client/cluster-verbs.js';
+import {
+  type ChainStatusResponse,
+  CoordinatorService,
+} from '../../gen/keychaindb/v1/coordinator.js';
+import type { ClusterVerbs } from '../../rpc/retry/cluster-verbs.js';
 import type { FlagsOf } from '../flags/command.js';
 import { command, group } from '../flags/command.js';
 import { durationTo } from '../flags/parsers.js';
@@ -16,7 +21,7 @@ import { failed } from '../terminal/process.js';
 import type { ClientFlags } from './client-command.js';
 import { clientFlags, connectorOf, exitIfUnreachable, flagsToReach } from './client-command.js';
 import { coordinatorsTable } from './cluster-verbs.js';
-import { engineLines, evictionLines, statusScreen } from './status-screen.js';
+import { copiesLines, engineLines, evictionLines, statusScreen } from './status-screen.js';
 import { waitReasons } from './waiting-servers.js';
 
 const statusFlags = {
@@ -34,6 +39,8 @@ const watchMs = 1_000;
 const waitMs = 200;
 /** Milliseconds that one look may take. */
 const lookMs = 2_000;
+/** Milliseconds in which a server must show its stored view. */
+const storedMs = 2_000;
 /** Milliseconds for which a command may print nothing. */
 const silentMs = 4_500;
 
@@ -124,7 +131,8 @@ interface Seen {
   readonly table: string;
 }
 
-type Look = () => Promise<Seen>;
+/** @param orStored if no coordinator answers, ask a server for its stored view (V5) */
+type Look = (orStored?: boolean) => Promise<Seen>;
 
 async function looking(
   flags: ClientFlags,
@@ -140,12 +148,14 @@ async function looking(
     connector: connectorOf(flags),
   });
   try {
-    return await work(async () => {
+    return await work(async (orStored = false) => {
       const [chain, cluster] = await Promise.all([
         verbs.chainStatus(timeoutMs),
         verbs.status(timeoutMs),
       ])
         .catch(async (error: unknown) => {
+          const stored = orStored && isUnanswered(error) ? await askStored(verbs) : undefined;
+          if (stored !== undefined) return [stored, silentGroup(stored)] as const;
           const reasons = isUnanswered(error)
             ? await waitReasons(flags.endpoints, connectorOf(flags))
             : [];
@@ -166,18 +176,25 @@ async function looking(
   }
 }
 
+async function askStored(verbs: ClusterVerbs): Promise<ChainStatusResponse | undefined> {
+  const answer = await verbs
+    .call(CoordinatorService.chainStatus, { stored: true }, storedMs)
+    .catch(() => undefined);
+  return answer?.stored && answer;
+}
+
 /** Exit code 6 if there is a problem. */
 function printStatus(flags: StatusFlags): Promise<number> {
   exitIfUnreachable(flags);
   return looking(flags, flags.timeout, async (look) => {
     if (flags.watch !== true) {
-      const seen = await look();
+      const seen = await look(true);
       print(seen, flags);
       return seen.report.healthy ? exitCodes.ok : exitCodes.unhealthy;
     }
     while (shellCall()?.interrupted.aborted !== true) {
       // An operator watches while a cluster fails: report a failed look, and look again.
-      await look().then((seen) => print(seen, flags), failed);
+      await look(true).then((seen) => print(seen, flags), failed);
       await pause(systemClock, watchMs);
     }
     return exitCodes.interrupted;
@@ -201,8 +218,8 @@ function print({ report, table: text }: Seen, { watch, wide, output }: StatusFla
     return;
   }
   process.stdout.write(`${headline(report)}\n\n${text}`);
-  say(copiesText(report.copies));
-  for (const line of [...engineLines(report), ...evictionLines(report)]) say(line);
+  for (const line of [...copiesLines(report), ...engineLines(report), ...evictionLines(report)])
+    say(line);
   if (report.archive) say(`archive ${archiveText(report.archive)}`);
   sayProblems(report);
   for (const { message, command } of report.advice) say(`advice: ${message}: ${command}`);

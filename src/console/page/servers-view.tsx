@@ -1,4 +1,4 @@
-import type { NodeRow, StatusReport } from '../../api/status/report.js';
+import type { NodeRow, ServerRow, StatusReport } from '../../api/status/report.js';
 import { phaseOf } from '../model/time-line.js';
 import { useAsked } from './asked.js';
 import { report, tick } from './live.js';
@@ -41,10 +41,19 @@ export function ServersView() {
     .toSorted((a, b) => a.id.localeCompare(b.id, 'en', { numeric: true }))
     .map((node) => {
       const urls = answer?.servers.find((each) => each.id === node.id)?.clientUrls ?? [];
-      return { node, facts: factsOf(node, status, urls) };
-    });
+      const facts: ServerFacts = factsOf(node, status, urls);
+      return { id: node.id, key: `${node.id} ${node.incarnation}`, phase: phaseOf(node), facts };
+    })
+    .concat(
+      status.servers
+        .filter(({ role }) => role === 'witness')
+        .map((witness) => ({
+          ...{ id: witness.id, key: witness.id, facts: witnessFacts(witness, status) },
+          phase: witness.state === 'voting' ? 'serves' : 'silent',
+        })),
+    );
   const shown = columns.filter((name) => rows.some(({ facts }) => facts[name] !== undefined));
-  const chosen = rows.find(({ node }) => node.id === id);
+  const chosen = rows.find((row) => row.id === id);
   return (
     <>
       {id !== undefined && (
@@ -55,11 +64,11 @@ export function ServersView() {
       )}
       <section class="servers" aria-label="Servers">
         <Table columns={['Server', ...shown]}>
-          {rows.map(({ node, facts }) => (
-            <tr key={`${node.id} ${node.incarnation}`} class={phaseOf(node)}>
+          {rows.map(({ id, key, phase, facts }) => (
+            <tr key={key} class={phase}>
               <td>
-                <a href={linkTo('servers', { id: node.id })} onClick={() => scrollTo(0, 0)}>
-                  {node.id}
+                <a href={linkTo('servers', { id })} onClick={() => scrollTo(0, 0)}>
+                  {id}
                 </a>
               </td>
               {shown.map((name) => (
@@ -72,6 +81,20 @@ export function ServersView() {
       <Problems problems={status.problems} />
     </>
   );
+}
+
+type ServerFacts = Readonly<Record<string, string | undefined>>;
+
+function witnessFacts(witness: ServerRow, { coordinators }: StatusReport): ServerFacts {
+  const coordinator = coordinators.find(({ id }) => id === witness.coordinator);
+  return {
+    State: witness.state,
+    'Chain role': witness.role,
+    Zone: witness.zone || undefined,
+    Coordinator: coordinator && (coordinator.answered ? coordinator.role : 'no answer'),
+    'Peer address': witness.address,
+    Version: witness.version || undefined,
+  };
 }
 
 function factsOf(node: NodeRow, status: StatusReport, clientUrls: readonly string[]) {

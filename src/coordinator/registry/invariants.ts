@@ -43,7 +43,7 @@ export function assertView(before: View, after: View): void {
   }
 }
 
-/** Members change places only if nothing else changes: an operator has given a new order. */
+/** Members change places only if nothing else changes: an operator or the leader has given a new order. */
 function assertOrder(before: View, after: View): void {
   const was = servingOf(before).filter((m) => after.members.some((o) => isSame(o, m)));
   const now = servingOf(after).filter((m) => before.members.some((o) => isSame(o, m)));

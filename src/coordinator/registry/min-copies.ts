@@ -3,6 +3,7 @@ import {
   isFullMember,
   isShort,
   levelOfFollowers,
+  majorityCopies,
   mayEnter,
   nodesOf,
   servesIn,
@@ -40,9 +41,7 @@ export function targetCopies(view: View): number {
   const places = intendedMembers(view, counted);
   const members = Math.max(places, counted.filter(isFullMember).length);
   if (ofServers !== true || members < serversForMinimum(view)) return 1;
-  // V2: a witness is one of the majority, and has no copy.
-  const witnesses = view.witness === undefined ? 0 : 1;
-  return Math.min(places, Math.floor((members + witnesses) / 2) + 1 - witnesses);
+  return Math.min(places, majorityCopies(view, members));
 }
 
 /** Gives the next view its minimum and its eligible stores. Every change of the view passes through here. */

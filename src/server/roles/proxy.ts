@@ -22,12 +22,17 @@ import { Operators } from '../../api/operators.js';
 import { reflectionMethods } from '../../api/reflection.js';
 import { proxyChecks, restRoutes } from '../../api/rest/routes.js';
 import { kvMethods, relayedMethods } from '../../api/service.js';
+import { storedStatus } from '../../api/status/stored.js';
 import { noBytes } from '../../base/bytes.js';
 import { every } from '../../base/clock.js';
 import { deadlineMsMax } from '../../base/limits.js';
 import type { Timing } from '../../base/timing.js';
+import { version } from '../../base/version.js';
 import { consoleRoutes } from '../../console/routes.js';
-import { CoordinatorService } from '../../gen/keychaindb/v1/coordinator.js';
+import {
+  type ChainStatusResponse,
+  CoordinatorService,
+} from '../../gen/keychaindb/v1/coordinator.js';
 import { KVService, type Operation } from '../../gen/keychaindb/v1/kv.js';
 import { type DescribeResponse, ServerService } from '../../gen/keychaindb/v1/server.js';
 import { askedOf } from '../../model/operations/lookup.js';
@@ -200,16 +205,33 @@ export class ProxyRole {
 
   readonly clusterId = (): Uint8Array => this.#host.handshake.cluster.id;
 
+  /** V5. A worker asks the main process of its server. */
+  readonly storedStatus = async (timeoutMs: number): Promise<ChainStatusResponse | undefined> => {
+    const { here, near } = this.#plan;
+    const asked = { stored: true };
+    if (here === undefined)
+      return (
+        near &&
+        this.#host.network.call(near.address, CoordinatorService.chainStatus, asked, { timeoutMs })
+      );
+    const { seen, self, ledger } = here.node.current?.state ?? {};
+    if (!seen || !self || !ledger || here.coordinator !== undefined) return undefined;
+    const { id, incarnation } = self;
+    const log = { index: ledger.last.index, watermark: ledger.watermark.index };
+    const own = { id, incarnation, ...log, revision: ledger.committedRevision, version: version() };
+    return storedStatus(seen, own, here.node.announced);
+  };
+
   /** Serves clients. @param own the telemetry service of the process */
   async listen(own: TelemetryServiceOptions): Promise<Listener> {
-    const { proxy, watches, cluster } = this;
+    const { proxy, watches, cluster, storedStatus } = this;
     const { listen: address, http, limits, pages } = this.#plan;
     const { clock, telemetry, siblings } = this.#host;
     const { audit, metrics, slowMs } = telemetry;
     proxyMetrics(metrics, this.#meter, proxy, watches.watches);
     const traced = { ...own, others: this.#peers };
     const clientAuthUnset = this.#host.clientAuth === 'unset' ? this.#id : undefined;
-    const parts = { proxy, watches, cluster, clock, limits, clientAuthUnset };
+    const parts = { proxy, watches, cluster, clock, limits, clientAuthUnset, storedStatus };
     const etcd = this.#etcd();
     this.#following.add(sampleTraffic(this.#host, this.#meter));
     const archive = new ArchiveRelay(proxy, this.#host.network);

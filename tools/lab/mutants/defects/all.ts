@@ -19,6 +19,7 @@ import { replicas } from './replicas.js';
 import { serving, streams, users, wire } from './serving.js';
 import { standby } from './standby.js';
 import { log, store } from './storage.js';
+import { zones } from './zones.js';
 
 export const mutants: readonly Mutant[] = [
   ...raft,
@@ -28,6 +29,7 @@ export const mutants: readonly Mutant[] = [
   ...commitNotices,
   ...minCopies,
   ...membership,
+  ...zones,
   ...links,
   ...load,
   ...evidence,

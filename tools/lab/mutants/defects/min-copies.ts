@@ -4,7 +4,7 @@ export const minCopies: readonly Mutant[] = [
   one(
     'copies: half of the members are enough',
     'C1',
-    'coordinator/registry/min-copies.ts',
+    'model/view.ts',
     'Math.floor((members + witnesses) / 2) + 1',
     'Math.floor((members + witnesses) / 2)',
   ),
