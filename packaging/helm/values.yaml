@@ -7,9 +7,12 @@ jobImage: ""
 imagePullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# Servers that store each write before it is acknowledged, behind the service NAME. Three tolerate the loss of one, five of two.
+# Servers that vote and store each write, behind the service NAME. Three tolerate the loss of one, five of two.
 members: 3
-# Servers that answer reads and watches, behind the service NAME-replica. No write waits for them.
+# How many of the members a write waits for, such as 3 of 5. The others keep their votes, and step in when one fails. Jobs run
+# `keychaindb chain length`. 0: all members, unless you set a length by hand.
+chainLength: 0
+# Servers that answer reads and watches, behind the service NAME-replica. No write waits for them, unless one steps in under a length.
 readReplicas: 0
 
 # The volume of each server. Kubernetes refuses a later change: to grow a volume, edit its claim.
@@ -92,8 +95,13 @@ archive:
 spread:
   # At most one member on a node.
   nodes: required
-  # Evenly over the zones. From Kubernetes 1.35 on a pod is told the zone of its node, and uses it as --zone.
+  # Evenly over the zones.
   zones: preferred
+
+# A server's --zone is its pod's label topology.kubernetes.io/zone, which Kubernetes 1.35 and later copy from the node. An entry here
+# replaces the label, and does not move the pod.
+#   keychaindb-0: eu-west-1a
+podZones: {}
 
 # Draining nodes evicts one member, and one replica, at a time.
 disruptionBudget: true

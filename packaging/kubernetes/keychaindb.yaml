@@ -159,7 +159,7 @@ spec:
             httpGet: { path: /livez, port: clients, scheme: HTTPS }
             timeoutSeconds: 5
             failureThreshold: 6
-          # An update goes on to the next server when this one is in the chain again.
+          # An update goes on to the next server when this one is in the chain again, or is a current spare.
           readinessProbe:
             httpGet: { path: "/readyz?node", port: clients, scheme: HTTPS }
             periodSeconds: 2

@@ -178,18 +178,26 @@ export class Namespace {
     return this.shell(`helm upgrade keychaindb packaging/helm --reset-then-reuse-values ${values}`);
   }
 
-  /** Resolves when every pod is up to date and ready, and the cluster is healthy with exactly these servers. */
-  async settled(members: number, replicas = 0): Promise<StatusReport> {
+  /**
+   * Resolves when every pod is up to date and ready, and the cluster is healthy with exactly these servers.
+   * @param length of the chain; 0: not set
+   */
+  async settled(members: number, replicas = 0, length = 0): Promise<StatusReport> {
     await this.shell('exec kubectl rollout status statefulset');
     await this.until(`${members + replicas} ready pods`, async () => {
       const pods = await this.list<Pod>('pods?labelSelector=app.kubernetes.io/name');
       return pods.length === members + replicas && pods.every(isReady);
     });
     const report = await this.#healthy(members);
-    const spares = report.nodes.filter(({ spare }) => spare).length;
+    const { nodes, coordinators } = report;
     assert.deepEqual(
-      [report.nodes.length - spares, report.coordinators.length, spares],
-      [members, members, replicas],
+      [
+        nodes.length,
+        coordinators.length,
+        nodes.filter(({ spare }) => !spare).length,
+        report.length,
+      ],
+      [members + replicas, members, length || members, length],
     );
     return report;
   }

@@ -1,7 +1,7 @@
 /* What the chart renders for the values that test/long/chart can't run, and which values it refuses. */
 import { execFileSync } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
-import { readFileSync } from 'node:fs';
+import { chmodSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { parseAllDocuments } from 'yaml';
@@ -39,6 +39,11 @@ t.test('wrong values are refused, by their names', helm, async (t) => {
     'replicas=5': /replicas.* not allowed/,
     'image=registry.example:5000/db:0.4.0': /lacks the commands.*jobImage/,
     'members=0': /members.*(minimum|greater)/,
+    'chainLength=4': /chainLength is 4, but may be at most members, which is 3/,
+    'chainLength=-1': /chainLength.*(minimum|greater)/,
+    'chainLength=2,image=db:0.5.0': /chainLength needs servers of 0.6.0/,
+    'podZones.keychaindb-0=a': /keychaindb-0, which is no pod.*db-keychaindb-0/,
+    'podZones.db-keychaindb-0=a b': /podZones.* not match/,
     'archive.restore=2026-12-28T10:00:00': /restore.* not match/,
     'archive.restore=2026-12-28T10Z': /restore.* not match/,
     'archive.keep=7dd': /keep.* not match/,
@@ -101,6 +106,33 @@ t.test('pods take labels and volumes, and OpenShift chooses their user', helm, a
     [{ name: 'ca' }, { name: 'ca' }],
   );
   t.same([spec.securityContext.runAsUser, spec.securityContext.fsGroup], [undefined, 7]);
+});
+
+t.test('a length changes no pod, and a zone only those of its set', helm, async (t) => {
+  const sets = (values: string) => render(`readReplicas=1,${values}`)('StatefulSet');
+  const [members, replicas] = sets('chainLength=0');
+  t.same(sets('chainLength=2'), [members, replicas]);
+  const zoned = sets('podZones.db-keychaindb-replica-0=west');
+  t.same(zoned[0], members);
+  t.match(zoned[1].spec.template.spec.containers[0].command[2], 'replica-0) ZONE=west');
+});
+
+t.test('the job before a change lifts the length only if the layout changes', helm, async (t) => {
+  const bin = testDir(t, { keychaindb: '#!/bin/sh\necho "$1 $2"\n[ "$1" != "$FAILING" ]\n' });
+  chmodSync(join(bin, 'keychaindb'), 0o755);
+  const commandsOf = (values: string, present: string, failing = '') => {
+    const all = render(`tls.existingSecret=own,${values}`);
+    const [{ command, args }] = all('Job').at(-1).spec.template.spec.containers;
+    const env = { PATH: bin, CHAIN_LAYOUT: present, FAILING: failing };
+    const output = execFileSync('/bin/sh', [...command.slice(1), ...args], { env });
+    return String(output).match(/^\w+/gm)?.join();
+  };
+  const layout = render('members=5,chainLength=3')('ConfigMap')[0].data.CHAIN_LAYOUT;
+  t.equal(commandsOf('members=5', ''), 'member', 'a length that was set by hand stays');
+  t.equal(commandsOf('members=5,chainLength=3', layout), 'member');
+  t.equal(commandsOf('members=3,chainLength=3', layout), 'chain,wait,member');
+  t.equal(commandsOf('members=5', layout), 'chain,wait,member');
+  t.equal(commandsOf('members=5', layout, 'chain'), 'chain,member', 'a sync may be the repair');
 });
 
 t.test("an own volume at /tmp replaces the chart's", helm, async (t) => {

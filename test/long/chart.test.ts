@@ -23,6 +23,9 @@ const manifestSteps = (
 ).join('\n');
 const endpoint = 'keychaindb.store.svc:7400';
 const archive = '--set archive.existingClaim=archive,archive.keySecret=archive';
+/** With five members and a length of 3, one of the last two gets a place in the chain for the sake of its zone. */
+const zones =
+  '--set podZones.keychaindb-0=east,podZones.keychaindb-1=east,podZones.keychaindb-4=west';
 const users = `--set-json 'auth=${JSON.stringify({
   enabled: true,
   users: { app: { roles: ['app'] }, ann: { roles: ['root'], passwordSecret: 'ann' } },
@@ -110,11 +113,37 @@ const secondDay: Steps = {
   'an upgrade renews the certificates without a restart': (t, places) =>
     renew(t, places, '.store.svc', () => places.store.upgrade('--set tls.days=800')),
 
-  async 'members and replicas are added without a restart'(t, { store, shop }) {
+  async 'an upgrade changes the image, and adds users, zones and the archive'(t, { store, shop }) {
+    await store.create('secrets', 'ann', { stringData: { password: 'secret' } });
+    await store.create('secrets', 'archive', { stringData: { key: '5a3c'.repeat(16) } });
+    await store.create('persistentvolumeclaims', 'archive', {
+      spec: { accessModes: ['ReadWriteMany'], resources: { requests: { storage: '1Gi' } } },
+    });
+    await store.upgrade(`--set image=second ${users} ${archive} ${zones}`);
+    const { nodes } = await store.settled(3);
+    t.same(Object.fromEntries(nodes.map(({ id, zone }) => [id, zone])), {
+      'keychaindb-0': 'east',
+      'keychaindb-1': 'east',
+      'keychaindb-2':
+        store.pod('keychaindb-2').pod.metadata.labels?.['topology.kubernetes.io/zone'] ?? '',
+    });
+    t.equal(store.pod('keychaindb-0').pod.spec.containers[0].image, 'second');
+    t.match(await request(shop, `${endpoint}/v1/keys/other`), /NOT_PERMITTED/);
+    t.match(await store.keychaindb('user ls'), /ann +yes +root/);
+  },
+
+  async 'members, replicas and a length are added without a restart'(t, { store, shop }) {
     const before = store.started.length;
-    await store.upgrade('--set members=5,readReplicas=1');
-    await store.settled(5, 1);
-    t.equal(store.started.length, before + 3);
+    await store.upgrade('--set members=5,chainLength=3,readReplicas=1');
+    await store.settled(5, 1, 3);
+    const servers = store.started
+      .slice(before)
+      .filter(({ command }) => command.words.includes('server'));
+    t.equal(servers.length, 3);
+    await store.until('a chain of three, with a new member', async () => {
+      const chain = (await store.keychaindb('chain members')).match(/^\S+(?=.* SERVING )/gm) ?? [];
+      return chain.length === 3 && chain.some((id) => /^keychaindb-[34]$/.test(id));
+    });
     await store.until('a read at the service of the replicas', async () =>
       /"dg=="/.test(
         await request(shop, `keychaindb-replica.store.svc:7400/v1/keys/${shop.acknowledged[0]}`),
@@ -122,22 +151,9 @@ const secondDay: Steps = {
     );
   },
 
-  async 'an upgrade removes members and replicas, and the notes name their volumes'(_, { store }) {
-    await follow(store, await store.upgrade('--set members=3,readReplicas=0'));
+  async 'an upgrade removes them again, and the notes name their volumes'(_, { store }) {
+    await follow(store, await store.upgrade('--set members=3,chainLength=0,readReplicas=0'));
     await store.settled(3);
-  },
-
-  async 'an upgrade changes the image, and adds users and the archive'(t, { store, shop }) {
-    await store.create('secrets', 'ann', { stringData: { password: 'secret' } });
-    await store.create('secrets', 'archive', { stringData: { key: '5a3c'.repeat(16) } });
-    await store.create('persistentvolumeclaims', 'archive', {
-      spec: { accessModes: ['ReadWriteMany'], resources: { requests: { storage: '1Gi' } } },
-    });
-    await store.upgrade(`--set image=second ${users} ${archive}`);
-    await store.settled(3);
-    t.equal(store.pod('keychaindb-0').pod.spec.containers[0].image, 'second');
-    t.match(await request(shop, `${endpoint}/v1/keys/other`), /NOT_PERMITTED/);
-    t.match(await store.keychaindb('user ls'), /ann +yes +root/);
   },
 
   async 'all volumes are lost, and the release is installed from the archive'(t, { store, shop }) {
@@ -151,9 +167,9 @@ const secondDay: Steps = {
     );
     t.equal((await store.list('persistentvolumeclaims')).length, 1);
     await store.shell(
-      `helm install keychaindb packaging/helm ${users} ${archive} --set archive.restore=latest`,
+      `helm install keychaindb packaging/helm ${users} ${archive} --set archive.restore=latest,chainLength=2`,
     );
-    await store.settled(3);
+    await store.settled(3, 0, 2);
     await shop.startWriter('next-writer', endpoint);
   },
 
@@ -161,6 +177,8 @@ const secondDay: Steps = {
     _,
     { store },
   ) {
+    await store.keychaindb('chain length 0');
+    await store.settled(3);
     await store.shell('kubectl delete pvc/data-keychaindb-0 pod/keychaindb-0');
     await store.shell('kubectl scale statefulset keychaindb --replicas 4');
     await store.settled(4);
@@ -196,13 +214,16 @@ const fromManifest: Steps = {
   },
 
   async 'an upgrade shrinks it below the former quorum'(_, { store }) {
-    await store.upgrade('--set members=1');
-    await store.settled(1);
+    await store.upgrade('--set members=1,chainLength=1');
+    await store.settled(1, 0, 1);
   },
 
-  async 'the members return on the volumes that were kept'(_, { store }) {
-    await store.upgrade('--set members=3');
-    await store.settled(3);
+  async 'the members return on the volumes that were kept, and vote although the chain was full'(
+    _,
+    { store },
+  ) {
+    await store.upgrade('--set members=3,chainLength=2');
+    await store.settled(3, 0, 2);
   },
 };
 

@@ -74,6 +74,29 @@ securityContext:
 - { name: KEYCHAINDB_KEY, value: /certs/{{ .file }}.key }
 {{- end }}
 
+{{/* The variables of a job that changes the members or the chain. It also reaches servers that are not ready. */}}
+{{- define "keychaindb.operatorEnv" -}}
+{{- $name := include "keychaindb.name" . }}
+{{- $perPod := .Values.tls.perPod }}
+{{- $domain := ternary "" (printf ".%s.svc" .Release.Namespace) $perPod }}
+{{- $hosts := list }}
+{{- range until (int (min .Values.members 3)) }}
+  {{- $hosts = append $hosts (printf "%s-%d.%s-servers%s" $name . $name $domain) }}
+{{- end }}
+{{- $hosts = append $hosts (print $name $domain) }}
+{{- include "keychaindb.clientEnv" (dict "host" (join ":7400," $hosts) "file" (ternary (print $name "-0") "tls" $perPod)) }}
+{{- end }}
+
+{{/* `kubectl apply` can't change a job, so other values give it another name. */}}
+{{- define "keychaindb.valuesHash" -}}
+{{ list .Chart.Version .Values | toJson | sha256sum | trunc 8 }}
+{{- end }}
+
+{{/* Such as "3 of 5". Empty without `chainLength`. */}}
+{{- define "keychaindb.layout" -}}
+{{ with .Values.chainLength }}{{ int . }} of {{ int $.Values.members }}{{ end }}
+{{- end }}
+
 {{- define "keychaindb.exec" -}}
 kubectl exec -n {{ .Release.Namespace }} {{ include "keychaindb.name" . }}-0 -- keychaindb
 {{- end }}

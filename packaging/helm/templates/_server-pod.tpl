@@ -7,6 +7,12 @@
 {{- range .Values.extraVolumeMounts }}
   {{- $needsTmp = and $needsTmp (ne (clean (toString .mountPath)) "/tmp") }}
 {{- end }}
+{{- $zones := dict }}
+{{- range $pod, $zone := .Values.podZones }}
+  {{- if regexMatch (printf "^%s-[0-9]+$" $.set) $pod }}
+    {{- $_ := set $zones $pod $zone }}
+  {{- end }}
+{{- end }}
 {{- $archive := .Values.archive -}}
 metadata:
   labels:
@@ -53,10 +59,26 @@ spec:
   containers:
     - name: server
       {{- include "keychaindb.container" . | nindent 6 }}
+      {{- with $zones }}
+      # The pods of a StatefulSet share one template, so each picks its own zone.
+      command:
+        - sh
+        - -c
+        - |
+          case "$NAME" in
+            {{- range $pod, $zone := . }}
+            {{ $pod }}) ZONE={{ $zone }} ;;
+            {{- end }}
+          esac
+          exec keychaindb "$@" --zone="$ZONE"
+        - sh
+      {{- end }}
       args:
         - server
         - --id=$(NAME)
+        {{- if not $zones }}
         - --zone=$(ZONE)
+        {{- end }}
         - --listen=0.0.0.0:7400
         - --peer-listen=0.0.0.0:7100
         - --advertise=$(NAME).{{ .set }}-servers:7100
@@ -107,7 +129,7 @@ spec:
         httpGet: { path: /livez, port: clients, scheme: HTTPS }
         timeoutSeconds: 5
         failureThreshold: 6
-      # An update goes on to the next server when this one is in the chain again.
+      # An update goes on to the next server when this one is in the chain again, or is a current spare.
       readinessProbe:
         httpGet: { path: "/readyz?node", port: clients, scheme: HTTPS }
         periodSeconds: 2

@@ -4,6 +4,19 @@
   {{- fail (printf "%s can't name pods and services: choose a release name that begins with a letter, has no dot, and makes it at most 44 characters long" $name) }}
 {{- end }}
 
+{{- with .Values.chainLength }}
+  {{- if gt (int .) (int $.Values.members) }}
+    {{- fail (printf "chainLength is %d, but may be at most members, which is %d: raise members, or lower chainLength (0 puts all members in the chain)" (int .) (int $.Values.members)) }}
+  {{- else if regexMatch `:v?0\.[1-5](\.[0-9]+)?([-@][^/]*)?$` $.Values.image }}
+    {{- fail (printf "chainLength needs servers of 0.6.0 or later, not %s: set a newer image, or chainLength=0" $.Values.image) }}
+  {{- end }}
+{{- end }}
+{{- range $pod, $_ := .Values.podZones }}
+  {{- if not (regexMatch (printf "^%s(-replica)?-(0|[1-9][0-9]*)$" $name) $pod) }}
+    {{- fail (printf "podZones names %s, which is no pod of this release: they are called %s-0, %s-replica-0 and so on" $pod $name $name) }}
+  {{- end }}
+{{- end }}
+
 {{- with .Values.tls }}
   {{- if and .existingSecret .certManager.enabled }}
     {{- fail "set only one of tls.existingSecret and tls.certManager.enabled" }}

@@ -11,6 +11,10 @@ metadata:
   labels: {{- include "keychaindb.labels" . | nindent 4 }}
 data:
   KEYCHAINDB_CLUSTER: {{ join "," $members }}
+  {{- with include "keychaindb.layout" . }}
+  # For the jobs of the next upgrade or rollback.
+  CHAIN_LAYOUT: {{ . }}
+  {{- end }}
 
 {{- range $set, $count := dict $name .Values.members (print $name "-replica") .Values.readReplicas }}
 {{- if $count }}

@@ -1,28 +1,27 @@
 {{- /*
 Jobs that remove the servers for which this revision has no pods. They ask the cluster, because a rollback renders nothing: it runs
 the hooks of the revision that it goes back to. A job runs before the change, and again after it for servers that joined meanwhile.
+
+If the layout changes, the job first lifts the chain's length, and length.yaml sets the new one afterwards. Under a length, new members
+would join as replicas without a vote, and a member in the chain could not be removed without falling below the minimum of copies.
 */}}
 {{- $name := include "keychaindb.name" . }}
 {{- $namespace := .Release.Namespace }}
-{{- $tls := .Values.tls }}
-{{- $domain := ternary "" (printf ".%s.svc" $namespace) $tls.perPod }}
-{{- $hosts := list }}
-{{- range until (int (min .Values.members 3)) }}
-  {{- $hosts = append $hosts (printf "%s-%d.%s-servers%s" $name . $name $domain) }}
-{{- end }}
-{{- $hosts = append $hosts (print $name $domain) }}
+{{- $layout := include "keychaindb.layout" . }}
 {{- $isServing := lookup "apps/v1" "StatefulSet" $namespace $name | dig "status" "readyReplicas" 0 }}
 
-{{- /* The hooks of each job. An upgrade that is seen to stop no server has none, so none can block a correction. */}}
+{{- /* The hooks of each job. An upgrade that is seen to stop no server and to keep the layout has none, so none can block a correction. */}}
 {{- $jobs := dict "rollback" "pre-rollback,post-rollback" }}
 {{- if not (include "keychaindb.seesCluster" .) }}
-  {{- /* `kubectl apply` can't change a job, so other values give another one. */}}
-  {{- $jobs = dict (list .Chart.Version .Values | toJson | sha256sum | trunc 8 | print "upgrade-") "pre-upgrade,post-upgrade" }}
+  {{- $jobs = dict (print "upgrade-" (include "keychaindb.valuesHash" .)) "pre-upgrade,post-upgrade" }}
 {{- else if include "keychaindb.leaving" . }}
   {{- $jobs = merge $jobs (dict "upgrade" "pre-upgrade" "upgraded" "post-upgrade") }}
+{{- else if ne $layout (lookup "v1" "ConfigMap" $namespace $name | dig "data" "CHAIN_LAYOUT" "") }}
+  {{- $jobs = merge $jobs (dict "upgrade" "pre-upgrade") }}
 {{- end }}
 
 {{- range $job, $hooks := $jobs }}
+{{- $needsAnswer := and (eq $job "upgrade") $isServing }}
 ---
 apiVersion: batch/v1
 kind: Job
@@ -46,19 +45,35 @@ spec:
       containers:
         - name: trim
           {{- include "keychaindb.jobContainer" $ | nindent 10 }}
+          # CHAIN_LAYOUT is that of the present revision. During `wait` the members outside the chain enter it.
+          command:
+            - sh
+            - -c
+            - |
+              if [ "$CHAIN_LAYOUT" != "{{ $layout }}" ]; then
+                if keychaindb chain length 0 --timeout=10s; then
+                  keychaindb wait --timeout=20s
+                {{- if $needsAnswer }}
+                else
+                  exit 1
+                {{- end }}
+                fi
+              fi
+              exec keychaindb "$@"
+            - sh
           args:
             - member
             - trim
             - {{ $name }}={{ int $.Values.members }}
             - {{ $name }}-replica={{ int $.Values.readReplicas }}
             - --timeout=10s
-            {{- if not (and (eq $job "upgrade") $isServing) }}
+            {{- if not $needsAnswer }}
             - --if-running
             {{- end }}
           # Before the change, this lists the present members. If some must leave, the job needs an answer.
           envFrom:
             - configMapRef: { name: {{ $name }}, optional: true }
-          env: {{- include "keychaindb.clientEnv" (dict "host" (join ":7400," $hosts) "file" (ternary (print $name "-0") "tls" $tls.perPod)) | nindent 12 }}
+          env: {{- include "keychaindb.operatorEnv" $ | nindent 12 }}
           resources:
             requests: { cpu: 100m, memory: 128Mi }
             limits: { memory: 256Mi }
