@@ -80,7 +80,13 @@ export class Operator {
   }
 
   async removeMember(request: RemoveMemberRequest, timeoutMs: number): Promise<void> {
-    await this.#takeOut('removeMember', request, timeoutMs);
+    const until = this.#clock.monotonic() + timeoutMs;
+    await this.#learns(request.expectedEpoch, timeoutMs);
+    // V3: the drain lets a spare join first. It checks the epoch, and changes it.
+    const isDrainedFirst = this.#waitsForSpare({ $case: 'removeMember', value: request });
+    if (isDrainedFirst) await this.drainMember(request, timeoutMs);
+    const rest = isDrainedFirst ? { ...request, expectedEpoch: 0 } : request;
+    await this.#takeOut('removeMember', rest, Math.max(1, until - this.#clock.monotonic()));
   }
 
   /** V3: if the chain needs the member's copy and a spare is ready, this waits until the spare has joined and the member has left. */
@@ -219,7 +225,8 @@ export class Operator {
     await this.#learns(request.expectedEpoch, timeoutMs);
     checkNamed('id', [request.id], this.#options.registry.state.view);
     for (;;) {
-      const waitsForSpare = $case === 'drainMember' && this.#waitsForSpare(request);
+      const waitsForSpare =
+        $case === 'drainMember' && this.#waitsForSpare({ $case, value: request });
       if (!waitsForSpare) this.#mustKeepCopies({ $case, value: request });
       const { epoch } = this.#options.registry.state.view;
       const expectedEpoch = request.expectedEpoch === 0 ? epoch : request.expectedEpoch;
@@ -238,9 +245,9 @@ export class Operator {
     }
   }
 
-  #waitsForSpare(value: DrainMemberRequest): boolean {
+  #waitsForSpare(command: RegistryCommand['command']): boolean {
     const facts = this.#facts();
-    const { reason } = decide(facts.registry, { command: { $case: 'drainMember', value } });
+    const { reason } = decide(facts.registry, { command });
     return reason === 'LAST_SERVING' && facts.view.records >= levelOfFollowers && hasStandIn(facts);
   }
 

@@ -109,6 +109,17 @@ t.test('a surplus member stays one through a restart, and its successor becomes 
   t.equal(surplusOf(servers(five, '', length(3), remove('b'), add('f'))), 'df');
 });
 
+t.test('a restart without a zone does not lower the minimum', async (t) => {
+  const value = { id: 'd', incarnation: 2, storeId: noBytes, address: 'd:1' };
+  const restart: Command = {
+    $case: 'register',
+    value: { ...value, keepsPlace: false, process: 2 },
+  };
+  const named = servers('a@x b@x c@y e@z', 'd@y', length(3), zones('x', 'y'));
+  t.equal(named.minCopies, 3);
+  t.equal((after(named, restart) as View).minCopies, 3);
+});
+
 t.test('an upgrade makes no member surplus: only the command does', async (t) => {
   const old = after({ ...view(1, five), records: 3, ofServers: true }, length(2)) as View;
   const raise: Command = { $case: 'raiseRecords', value: { records: 4, expectedEpoch } };
@@ -167,6 +178,25 @@ t.test('a spare joins before a member is drained', async (t) => {
     nodesOf(chain.view).find(({ id }) => id === 'c'),
     { drained: true },
   );
+});
+
+t.test('a spare joins before a member is removed', async (t) => {
+  const chain = await threeOfFive();
+  const removed = chain.operator.removeMember({ id: 'c', expectedEpoch: chain.view.epoch }, 10_000);
+  await serves(chain, 'aed');
+  await chain.until('c is removed', () => nodesOf(chain.view).length === 4);
+  await removed;
+  t.equal(chain.view.minCopies, 3);
+});
+
+t.test('dead surplus members keep no node with a full disk out of a short view', async (t) => {
+  const chain = await threeOfFive();
+  for (const id of 'bd') chain.node(id).kill();
+  await chain.untilSilent('b', 2);
+  chain.node('c').vitals = { diskFreeBytes: 2 ** 26, diskRoomBytes: 0 };
+  chain.node('c').restart();
+  await chain.reaches('c', MemberState.SERVING);
+  t.notOk(isShort(chain.view));
 });
 
 t.test('without a current spare a drain is refused, and changes nothing', async (t) => {

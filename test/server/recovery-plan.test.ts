@@ -177,7 +177,7 @@ t.test('a successor keeps zones and votes, and gives votes to the zone of a repl
   };
   const placed = (member: Member): Member => ({ ...member, ...places[member.id] });
   const [members, others] = [first.members.map(placed), first.others.map(placed)];
-  const view = { ...first, members, others, zones: { names: ['east'] } };
+  const view = { ...first, members, others, zones: { names: ['east'], outsideIds: [] } };
   const successorAt = (kept: Survivor) =>
     foundSuccessor({ clusterId, answers: [{ ...kept, view }] }, kept, Buffer.from('new'), 0, [])
       .view;

@@ -4,7 +4,7 @@ import {
   type NodeStatus,
   Standing,
 } from '../../gen/keychaindb/v1/coordinator.js';
-import { holdsPlace } from '../../model/view.js';
+import { holdsPlace, isFullMember, nodesOf } from '../../model/view.js';
 import type { Participant } from './participants.js';
 import {
   clientCommand,
@@ -106,7 +106,9 @@ export function damageProblem(
   const down = situation.participants.filter((each) => each.isDown && !each.member.drained);
   const restarts = down.map((each) => restart(each.member.id));
   const spare = situation.participants.find((p) => p.member.spare && p.heard?.replica?.current);
-  const longer = clientCommand(situation, ['chain', 'length'], ['2']);
+  // A length below the number of members would make some of them surplus.
+  const length = Math.max(2, nodesOf(situation.chain.view).filter(isFullMember).length);
+  const longer = clientCommand(situation, ['chain', 'length'], [String(length)]);
   const copies = [
     ...(spare ? [step(`let ${spare.member.id}, which has a copy, step in`, longer)] : []),
     ...restarts,

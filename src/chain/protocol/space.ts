@@ -1,7 +1,7 @@
 import { indexBytesMax } from '../../base/memory-bounds.js';
 import { MemberState, type NodeVitals, NoSpaceCause } from '../../gen/keychaindb/v1/coordinator.js';
 import { type LogRecord, writesOf } from '../../model/operations/records.js';
-import { countsIn, isHead, isShort, memberOf, processIn } from '../../model/view.js';
+import { countsIn, isFullMember, isHead, isShort, memberOf, processIn } from '../../model/view.js';
 import { closeUp, startOver } from './give-up.js';
 import { stagedBytesMax } from './limits.js';
 import type { Refusal } from './messages.js';
@@ -75,7 +75,8 @@ function isDiskFull({ space }: NodeState): boolean {
 export function isTooFullToFollow(state: NodeState): boolean {
   const { active, self, space } = state;
   if (isDiskFull(state)) return true;
-  return space.diskRoomBytes === 0 && !isShort(active) && !processIn(active, self)?.spare;
+  const member = processIn(active, self);
+  return space.diskRoomBytes === 0 && !isShort(active) && (!member || isFullMember(member));
 }
 
 /**

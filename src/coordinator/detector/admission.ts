@@ -49,8 +49,7 @@ const rules = {
     !mayEnter(view, node) && !isEligible(view, node) && outsideZones(view),
   'not-needed': (node, facts) =>
     node.spare && !isFed(node) && !isWanted(node, facts) && 'a spare: the chain is long enough',
-  'no-space': (node, { state, view }) =>
-    lacksRoom(state, node, view) && 'its disk is short of space',
+  'no-space': (node, facts) => lacksRoom(facts, node) && 'its disk is short of space',
   backoff: whyHeldBack,
   'unproved-link': whyUnproved,
   unreachable: whyUnreachable,

@@ -196,8 +196,8 @@ function slow(facts: Facts): Finding | undefined {
 }
 
 function full(facts: Facts): Finding | undefined {
-  const { view, state, now } = facts;
-  if (fillTogether(state, view)) state.filledAt = now;
+  const { state, now } = facts;
+  if (fillTogether(facts)) state.filledAt = now;
   const member = fullMember(facts);
   if (member === undefined || !facts.canSpare(member)) return undefined;
   const { diskFreeBytes = 0 } = facts.beatOf(member)?.vitals ?? {};

@@ -33,9 +33,10 @@ export function slowMember({ view, state, now, hears }: Facts): Member | undefin
 }
 
 /** R31: it alone is short of space, and without it the head need not refuse writes. */
-export function fullMember({ view, state, now, hears }: Facts): Member | undefined {
+export function fullMember(facts: Facts): Member | undefined {
+  const { view, state, now, hears } = facts;
   if (now - state.filledAt < freeingMs) return undefined;
-  return view.members.findLast((m) => hears(m) && lacksRoom(state, m, view));
+  return view.members.findLast((m) => hears(m) && lacksRoom(facts, m));
 }
 
 /** Could a spare take the place of a member at once? */

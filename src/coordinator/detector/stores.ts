@@ -1,9 +1,16 @@
 import type { Member, View } from '../../gen/keychaindb/v1/coordinator.js';
-import { isReplica, mayEnter, servingOf } from '../../model/view.js';
+import { isReplica, isShort, mayEnter, servingOf } from '../../model/view.js';
 import { copiesToKeep } from './limits.js';
 import type { DetectorState } from './state.js';
 
 /* What heartbeats say of the store of a node. */
+
+/** As in facts.ts. */
+interface Known {
+  readonly state: DetectorState;
+  readonly view: View;
+  readonly hears: (member: Member) => boolean;
+}
 
 /** Can this node's program read all records that the chain's log may hold? */
 export function readsRecords({ heard }: DetectorState, { id }: Member, { records }: View): boolean {
@@ -14,25 +21,28 @@ export function readsRecords({ heard }: DetectorState, { id }: Member, { records
  * R31: is the member's disk nearly full, while enough other serving members have clearly more room? Equal disks fill together, and
  * then an eviction would gain nothing.
  */
-export function lacksRoom(state: DetectorState, member: Member, view: View): boolean {
+export function lacksRoom(facts: Known, member: Member): boolean {
+  const { state, view } = facts;
   const hasPlenty = (m: Member): boolean => roomShareOf(state, m) >= plenty;
   return (
     roomShareOf(state, member) < 1 / 8 &&
-    holdersIn(view).filter(hasPlenty).length >= copiesToKeep(view)
+    holdersIn(facts).filter(hasPlenty).length >= copiesToKeep(view)
   );
 }
 
 /** Do the disks of the serving members fill together? */
-export function fillTogether(state: DetectorState, view: View): boolean {
-  const holders = holdersIn(view);
+export function fillTogether(facts: Known): boolean {
+  const { state, view } = facts;
+  const holders = holdersIn(facts);
   const filling = holders.filter((m) => isFilling(state, m));
   return filling.length > 0 && holders.length - filling.length < copiesToKeep(view);
 }
 
-/** The serving members, and the surplus ones that could take their places (V3). */
-function holdersIn(view: View): readonly Member[] {
-  const standIns = view.others.filter((m) => m.surplus && isReplica(m) && mayEnter(view, m));
-  return [...servingOf(view), ...standIns];
+/** The serving members, and the surplus ones that could take their places (V3). A short view needs every node that it can get. */
+function holdersIn({ view, hears }: Known): readonly Member[] {
+  const mayStandIn = (m: Member): boolean =>
+    m.surplus === true && isReplica(m) && mayEnter(view, m) && hears(m);
+  return [...servingOf(view), ...(isShort(view) ? [] : view.others.filter(mayStandIn))];
 }
 
 export function isFilling(state: DetectorState, member: Member): boolean {

@@ -1,4 +1,4 @@
-import type { EligibleStore, View } from '../../gen/keychaindb/v1/coordinator.js';
+import type { EligibleStore, Member, View } from '../../gen/keychaindb/v1/coordinator.js';
 import {
   isFullMember,
   isShort,
@@ -26,9 +26,14 @@ export function serversForMinimum({ records }: View): number {
   return records < levelOfFollowers ? 3 : 2;
 }
 
+/** Only an operator's command lowers the minimum. So a spare that restarts with another zone, or without one, goes on counting. */
+function counts(view: View, node: Member): boolean {
+  return mayEnter(view, node) || view.zones?.outsideIds.includes(node.id) !== true;
+}
+
 /** The number of nodes that are meant to serve: the full members, and the spares that the chain's length has room for. */
 export function intendedMembers(view: View, all = nodesOf(view)): number {
-  const candidates = all.filter((node) => mayEnter(view, node)).length;
+  const candidates = all.filter((node) => counts(view, node)).length;
   return Math.max(all.filter(({ spare }) => !spare).length, Math.min(view.length, candidates));
 }
 
@@ -37,7 +42,7 @@ export function targetCopies(view: View): number {
   const { minCopiesOverride, ofServers } = view;
   if (minCopiesOverride !== undefined) return Math.min(minCopiesOverride, intendedMembers(view));
   // A node that has never had a copy can't have lost one, so it does not raise the number that a write needs.
-  const counted = nodesOf(view).filter((node) => node.isNew !== true && mayEnter(view, node));
+  const counted = nodesOf(view).filter((node) => node.isNew !== true && counts(view, node));
   const places = intendedMembers(view, counted);
   const members = Math.max(places, counted.filter(isFullMember).length);
   if (ofServers !== true || members < serversForMinimum(view)) return 1;

@@ -348,14 +348,16 @@ function sortChain(state: RegistryState, { expectedEpoch }: SortChain): Registry
 /** V4. */
 function setChainZones(state: RegistryState, command: SetChainZonesRequest): RegistryDecision {
   const { zones: names, expectedEpoch } = command;
-  const { zones, hasManualOrder } = state.view;
-  const isSame = JSON.stringify(zones?.names ?? []) === JSON.stringify(names);
-  if (isSame && hasManualOrder !== true) return isSo;
+  const { view } = state;
+  const outside = nodesOf(view).filter(({ zone = '' }) => !names.includes(zone));
+  const outsideIds = outside.map(({ id }) => id).sort();
+  const zones = names.length === 0 ? undefined : { names, outsideIds };
+  const isSame = JSON.stringify(view.zones) === JSON.stringify(zones);
+  if (isSame && view.hasManualOrder !== true) return isSo;
   if (isStale(state, expectedEpoch)) return stale(state, expectedEpoch);
-  const wrong = wrongZones(names, state.view);
+  const wrong = wrongZones(names, view);
   if (wrong !== '') return refused('BAD_REQUEST', `zones: ${wrong}`);
-  const next = names.length === 0 ? undefined : { names };
-  return changed(state, { zones: next, hasManualOrder: undefined });
+  return changed(state, { zones, hasManualOrder: undefined });
 }
 
 /** Why these ids are no order of the serving members; '' if they are one. */

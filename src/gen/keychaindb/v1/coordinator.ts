@@ -222,6 +222,8 @@ export interface Witness {
 
 export interface Zones {
   readonly names: readonly string[];
+  /** The nodes that were in other zones when these were named. Only they may stop counting for the minimum (V2). */
+  readonly outsideIds: readonly string[];
 }
 
 export interface EtcdMembers {
@@ -1696,13 +1698,16 @@ export const Witness: MessageFns<Witness> = {
 };
 
 function createBaseZones(): Zones {
-  return { names: [] };
+  return { names: [], outsideIds: [] };
 }
 
 export const Zones: MessageFns<Zones> = {
   encode(message: Zones, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.names) {
       writer.string(10, v!);
+    }
+    for (const v of message.outsideIds) {
+      writer.string(18, v!);
     }
     return writer;
   },
@@ -1726,6 +1731,14 @@ export const Zones: MessageFns<Zones> = {
             }
 
             message.names.push(reader.string());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.outsideIds.push(reader.string());
             continue;
           }
         }

@@ -271,7 +271,7 @@ export const log: readonly Mutant[] = [
     'space: a member without room is fed',
     'R31',
     'coordinator/detector/admission.ts',
-    'lacksRoom(state, node, view) &&',
+    'lacksRoom(facts, node) &&',
     'false &&',
   ),
   one(

@@ -23,8 +23,15 @@ export const zones: readonly Mutant[] = [
     'zones: spares that may not enter raise the minimum',
     'V2, V4',
     minimum,
-    'node.isNew !== true && mayEnter(view, node)',
+    'node.isNew !== true && counts(view, node)',
     'node.isNew !== true',
+  ),
+  one(
+    'zones: a restart without a zone lowers the minimum',
+    'C1, V2',
+    minimum,
+    ' || view.zones?.outsideIds.includes(node.id) !== true',
+    '',
   ),
   one(
     'zones: a surplus member never counts unless it serves',
@@ -73,7 +80,7 @@ export const zones: readonly Mutant[] = [
     'V1',
     registry,
     'known !== undefined && known.id !== id',
-    'false',
+    "known !== undefined && id === ''",
   ),
   one(
     'zones: the leader overrules an order of the operator',
