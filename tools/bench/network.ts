@@ -1,6 +1,8 @@
 /* Latency of one request at a time, while relays delay every message between the servers. Clients are not delayed. */
-import type { Lab } from '../lab/processes/cluster.js';
-import { baselineOf, startPair } from './cluster.js';
+import type { View } from '../../src/client/client.js';
+import { type Lab, type NewServer, servingIds } from '../lab/processes/cluster.js';
+import { portsOf } from '../lab/processes/connections.js';
+import { baselineOf, type ClusterOptions, startCluster } from './cluster.js';
 import { fill, goClient, warmUp } from './go-client.js';
 import { cleanUp } from './programs.js';
 import {
@@ -11,6 +13,7 @@ import {
   type Pair,
   printRow,
   printTable,
+  say,
 } from './report.js';
 import { chosen, type Settings } from './settings.js';
 
@@ -31,21 +34,83 @@ export async function network(settings: Settings): Promise<void> {
     const [count = 0, delayMs = 0] = row.split(':').map(Number.parseFloat);
     await attempt(row, async () => {
       if (clusters?.[0].processes.length !== count) clusters = await warmPair(count, settings);
-      for (const { relay } of clusters.flatMap(({ processes }) => processes)) relay?.delay(delayMs);
+      for (const cluster of clusters) await delay(cluster, delayMs, settings);
       const put = await latencies(clusters, 'put:1', settings);
       const get = await latencies(clusters, 'get:1', {
         ...settings,
         seconds: settings.seconds / 3,
       });
       const cells = [get, put].flatMap(({ medians, spread }) => [medians.join(' / '), spread]);
-      printRow([`${count}`, `${delayMs} ms`, ...cells]);
+      printRow([serversText(count, settings), `${delayMs} ms`, ...cells]);
     });
   }
 }
 
+function serversText(count: number, { length, zones }: Settings): string {
+  return `${count}${zones ? ` in ${zones.length} zones` : ''}${length ? `, length ${length}` : ''}`;
+}
+
+/** Servers s1, s2 … take the zones in turn. */
+function zoneOf(id: string, { zones }: Settings): string | undefined {
+  return zones?.[(Number(id.slice(1)) - 1) % zones.length];
+}
+
+/** Delays every connection, except those that two servers of one zone have now. */
+async function delay({ processes }: Lab, delayMs: number, settings: Settings): Promise<void> {
+  const zoneOfPort = new Map<number, string | undefined>();
+  for (const { id, pid } of settings.zones ? processes : [])
+    for (const port of await portsOf(pid)) zoneOfPort.set(port, zoneOf(id, settings));
+  for (const { id, relay } of processes) {
+    relay?.delay(delayMs);
+    const zone = zoneOf(id, settings);
+    for (const connection of relay?.connections ?? [])
+      if (zone !== undefined && zoneOfPort.get(connection.fromPort) === zone)
+        connection.delayMs = 0;
+  }
+}
+
+/** With zones the servers restart in turn, which leaves no two neighbours of a chain in one zone. */
+async function startSide(options: ClusterOptions, settings: Settings): Promise<Lab> {
+  const { length, zones } = settings;
+  const isOurs = options.product !== 'etcd';
+  const placeOf = (id: string): NewServer =>
+    zones && isOurs ? { flags: [`--zone=${zoneOf(id, settings)}`] } : {};
+  const cluster = await startCluster({ ...options, isRelayed: true, placeOf });
+  if (isOurs && length !== undefined) {
+    await cluster.client().setChainLength(length);
+    const isCut = (view: View): boolean =>
+      view.members.length === Math.min(length, cluster.ids.length);
+    await cluster.until(`the chain has ${length} members`, isCut);
+  }
+  if (zones === undefined) return cluster;
+  for (const id of cluster.ids) {
+    await cluster.kill(id, 'SIGTERM');
+    await cluster.launch(id);
+  }
+  if (isOurs) await awaitOrder(cluster, settings);
+  return cluster;
+}
+
+/** V4. Prints the borders between zones that a write crosses in the chain, now and once the leader has sorted it. */
+async function awaitOrder(cluster: Lab, settings: Settings): Promise<void> {
+  const began = performance.now();
+  const zonesOf = (view: View) => servingIds(view).map((id) => zoneOf(id, settings));
+  const bordersOf = (view: View): number =>
+    zonesOf(view).filter((zone, at, all) => at > 0 && zone !== all[at - 1]).length;
+  const print = (when: string, view: View): void =>
+    say(`${when}: the chain ${zonesOf(view).join(' ')} crosses ${bordersOf(view)} borders`);
+  print('after the restarts', await cluster.until('a view', () => true));
+  const isSorted = (view: View): boolean => bordersOf(view) === new Set(zonesOf(view)).size - 1;
+  const sorted = await cluster.until('the chain is sorted by zone', isSorted);
+  print(`${Math.round((performance.now() - began) / 1_000)} s later`, sorted);
+}
+
 async function warmPair(count: number, settings: Settings): Promise<Pair<Lab>> {
   await cleanUp();
-  const clusters = await startPair(baselineOf(settings).options, { count, isRelayed: true });
+  const clusters = await Promise.all([
+    startSide({ count }, settings),
+    startSide({ count, ...baselineOf(settings).options }, settings),
+  ]);
   for (const cluster of clusters) {
     await fill(cluster, { keys }, settings);
     await warmUp(cluster, { load: 'get:1', keys, seconds: settings.warmUp / 4 });

@@ -3,10 +3,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '../../src/client/client.js';
 import { until } from '../lab/base/until.js';
 import { type Lab, type LabProcess, servingIds } from '../lab/processes/cluster.js';
+import { portsOf } from '../lab/processes/connections.js';
 import { membersOf, mustHold } from '../lab/processes/members.js';
 import { addReplicas, startCluster } from './cluster.js';
 import { type Latency, pacedWrites, valueBytes } from './paced-writer.js';
-import { atCleanup, run } from './programs.js';
+import { atCleanup } from './programs.js';
 import type { Settings } from './settings.js';
 
 /* What writes notice of the faults of replicas and members. The servers have no cap here: its pauses would hide a delay. */
@@ -65,9 +66,7 @@ export async function writesAmidFaults(settings: Settings): Promise<WriteLatenci
 
 /** Delays the connections that a server has now with the others, whichever end dialed them. */
 async function moveAway(cluster: Lab, far: LabProcess): Promise<void> {
-  const stdout = await run(['ss', '-Htnp', 'state', 'established']);
-  const lines = stdout.split('\n').filter((line) => line.includes(`pid=${far.pid},`));
-  const dialedFrom = lines.map((line) => Number(/:(\d+)\s/.exec(line)?.[1]));
+  const dialedFrom = await portsOf(far.pid);
   for (const server of cluster.processes) {
     for (const connection of server.relay?.connections ?? []) {
       if (server === far || dialedFrom.includes(connection.fromPort)) {

@@ -24,6 +24,10 @@ export interface Settings {
   readonly beside: string | undefined;
   /** The part `speed` loads both builds at the same time. */
   readonly together: boolean;
+  /** Of our chain in the part `network`. Undefined: all servers are in it. */
+  readonly length: number | undefined;
+  /** The servers of the part `network` take these in turn. Undefined: they have none. */
+  readonly zones: readonly string[] | undefined;
   /** Part of one CPU that each server gets in the part `scaling`. */
   readonly share: number;
   /** The factor for the intervals of capped servers and of their writer. */

@@ -9,6 +9,13 @@ export async function endConnections(port: number): Promise<void> {
   await run('ss', ['-K', 'state', 'established', `( sport = :${port} or dport = :${port} )`]);
 }
 
+/** The local ports of the TCP connections of a process. */
+export async function portsOf(pid: number): Promise<readonly number[]> {
+  const { stdout } = await run('ss', ['-Htnp', 'state', 'established']);
+  const lines = stdout.split('\n').filter((line) => line.includes(`pid=${pid},`));
+  return lines.map((line) => Number(/:(\d+)\s/.exec(line)?.[1]));
+}
+
 /** The reason why the kernel can't end connections here; undefined if it can. */
 export async function obstacleToEndConnections(): Promise<string | undefined> {
   const server = createServer((socket) => socket.on('error', () => undefined));

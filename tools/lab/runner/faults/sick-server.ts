@@ -2,11 +2,12 @@
  * One server of three is sick, ours or etcd's: what do writes at another server notice? Needs `ss`, and strace, which delays the
  * syncs (etcd's do not pass the C library).
  */
-import { execFile, spawn } from 'node:child_process';
+
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { setTimeout as pause } from 'node:timers/promises';
-import { promisify } from 'node:util';
 import type { Lab, LabProcess } from '../../processes/cluster.js';
+import { portsOf } from '../../processes/connections.js';
 import { memberAt } from '../../processes/kill-in-turn.js';
 import { membersOf } from '../../processes/members.js';
 import type { Run } from '../run/run.js';
@@ -59,9 +60,7 @@ export async function losePackets(
   signal: AbortSignal,
 ) {
   while (!signal.aborted) {
-    const { stdout } = await promisify(execFile)('ss', ['-Htnp', 'state', 'established']);
-    const lines = stdout.split('\n').filter((line) => line.includes(`pid=${sick.pid},`));
-    const dialedFrom = lines.map((line) => Number(/:(\d+)\s/.exec(line)?.[1]));
+    const dialedFrom = await portsOf(sick.pid);
     for (const server of servers) {
       for (const connection of server.relay?.connections ?? []) {
         if (server === sick || dialedFrom.includes(connection.fromPort))
