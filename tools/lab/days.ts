@@ -1,9 +1,11 @@
 /* The same random days on real servers of KeychainDB and of etcd. It needs root: node dist/tools/lab/days.js --help */
 
 import { availableParallelism } from 'node:os';
+import { Option } from 'commander';
+import { type Layout, type LayoutName, layoutNames, layouts } from './base/layouts.js';
 import { SeededRandom } from './base/seeded-random.js';
 import { daysOfAllLinkFaults, planBadLinks } from './runner/faults/bad-links.js';
-import { endings, events } from './runner/faults/days.js';
+import { endings, events, layoutEndings } from './runner/faults/days.js';
 import { forgetfulDisks } from './runner/faults/forgetful-disks.js';
 import { mistakes } from './runner/faults/mistakes.js';
 import { nameFaults } from './runner/faults/names.js';
@@ -20,6 +22,11 @@ const flags = commandOf('days', 'Runs days of three random events and an ending.
   .option('--membership', 'two events a day are forgetful disks, or changes during a slow copy')
   .option('--names', 'two events a day are restarts under stale, slow or absent names')
   .option('--bad-links', 'the days have lasting faults of the network (nft)')
+  .addOption(
+    new Option('--layout <name>', 'of servers in zones, which fail together; only KeychainDB runs')
+      .choices(layoutNames)
+      .conflicts(['servers', 'mistakes', 'membership', 'names', 'badLinks']),
+  )
   .parse()
   .opts<
     Flags & {
@@ -29,6 +36,7 @@ const flags = commandOf('days', 'Runs days of three random events and an ending.
       membership?: boolean;
       names?: boolean;
       badLinks?: boolean;
+      layout?: LayoutName;
     }
   >();
 const eventsOfDay = 3;
@@ -44,7 +52,10 @@ function drawDay(seed: number): { servers: number; events: readonly string[] } {
   if (flags.membership) for (const at of [0, 1]) drawn[at] = random.pick(ofMembership);
   if (flags.names) for (const at of [0, 1]) drawn[at] = random.pick(Object.keys(nameFaults));
   if (flags.mistakes) drawn[eventsOfDay - 1] = random.pick(Object.keys(mistakes));
-  return { servers: seed % 3 === 0 ? 5 : 3, events: [...drawn, random.pick(Object.keys(endings))] };
+  const layout: Layout | undefined = flags.layout && layouts[flags.layout];
+  const losesAll = layout && (layout.witness !== undefined || seed % 2 === 0);
+  const ending = random.pick(Object.keys(losesAll ? layoutEndings : endings));
+  return { servers: seed % 3 === 0 ? 5 : 3, events: [...drawn, ending] };
 }
 
 function planOf(seed: number): Plan {
@@ -53,6 +64,7 @@ function planOf(seed: number): Plan {
     seed,
     cluster: {
       count: day.servers,
+      ...(flags.layout && { layout: flags.layout, product: 'keychaindb' }),
       ...((flags.mistakes || flags.membership || flags.names) && { product: 'keychaindb' }),
     },
     faults: flags.events ?? flags.fault ?? day.events,

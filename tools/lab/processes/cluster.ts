@@ -338,11 +338,14 @@ export class Lab {
 
   /**
    * The processes with a role. A server is shown as its coordinator or its node: at its address for the other servers, with
-   * the folder of the role. Only the first servers run a coordinator.
+   * the folder of the role. Only the first servers run a coordinator, and a witness runs nothing else.
    */
   of(role: LabProcess['role']): readonly LabProcess[] {
     const servers = this.#processes.filter((process_) => process_.role === 'server');
-    const counted = role === 'coordinator' ? servers.slice(0, coordinatorsMax) : servers;
+    const hasRole = ({ flags }: LabProcess): boolean =>
+      role === 'server' || flags?.includes('--witness') !== true;
+    const counted =
+      role === 'coordinator' ? servers.slice(0, coordinatorsMax) : servers.filter(hasRole);
     const isForPeers = role === 'coordinator' || role === 'node';
     return [
       ...this.#processes.filter((process_) => process_.role === role && role !== 'server'),

@@ -5,7 +5,7 @@ import type { CheckName } from './checks.js';
 import { badLinks, positions } from './faults/bad-links.js';
 import { cutEndsOff, freezePairs } from './faults/connections.js';
 import { damage } from './faults/damage.js';
-import { endings, events, type Scene, sceneOf } from './faults/days.js';
+import { endings, events, layoutEndings, type Scene, sceneOf } from './faults/days.js';
 import { forgetfulDisks } from './faults/forgetful-disks.js';
 import { fillDisks } from './faults/full-disks.js';
 import { fullLoad } from './faults/full-load.js';
@@ -116,7 +116,14 @@ const faults: Readonly<Record<string, Fault>> = {
     inject: fillDisks,
     needs: { count: 3, diskMiB: 150, flags: ['--compare-interval=5s'] },
   },
-  ...ofDays({ ...events, ...mistakes, ...forgetfulDisks, ...slowCopies, ...endings }),
+  ...ofDays({
+    ...events,
+    ...mistakes,
+    ...forgetfulDisks,
+    ...slowCopies,
+    ...endings,
+    ...layoutEndings,
+  }),
   ...ofDays(nameFaults, { needs: { count: 3, hasNetwork: true, hasNames: true } }),
   ...ofDays(badLinks, { places: positions }),
 };

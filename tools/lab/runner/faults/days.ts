@@ -2,7 +2,9 @@
  * What can happen in a day. An event draws only from `random`, and never by what it sees, so a seed is the same day for both products.
  * It leaves all servers running, but does not wait for their health: the next event may meet a server that still catches up.
  */
+
 import { setTimeout } from 'node:timers/promises';
+import { drawLoss, type Layout, layouts } from '../../base/layouts.js';
 import type { SeededRandom } from '../../base/seeded-random.js';
 import type { Run } from '../run/run.js';
 
@@ -11,7 +13,7 @@ export interface Scene {
   readonly random: SeededRandom;
   /** All servers, in a new random order for each event. */
   readonly order: readonly string[];
-  /** The first of `order`: at least one, and fewer than half. */
+  /** The first of `order`: at least one, and fewer than half. With a layout, a loss that it survives. */
   readonly minority: readonly string[];
 }
 
@@ -35,12 +37,28 @@ export async function sceneOf(run: Run): Promise<Scene> {
   await setTimeout(random.between(0, 2_000));
   const left = [...lab.ids];
   const order = lab.ids.flatMap(() => left.splice(random.int(left.length), 1));
-  return { run, random, order, minority: order.slice(0, 1 + random.int((order.length - 1) >> 1)) };
+  const layout = layoutOf(run);
+  if (layout === undefined)
+    return {
+      run,
+      random,
+      order,
+      minority: order.slice(0, 1 + random.int((order.length - 1) >> 1)),
+    };
+  const minority = drawLoss(layout, random);
+  return { run, random, order: [...new Set([...minority, ...order])], minority };
 }
 
-async function writeBacklog({ witness, report }: Run, id: string, backlog: Backlog): Promise<void> {
-  await witness.putMany(id, backlogs[backlog], backlogMs);
-  report.count('backlogs');
+function layoutOf({ report }: Run): Layout | undefined {
+  const { layout } = report.plan.cluster;
+  return layout && layouts[layout];
+}
+
+async function writeBacklog(run: Run, at: string, backlog: Backlog): Promise<void> {
+  // The witness of a cluster takes no writes.
+  const [id = at] = run.entrances.includes(at) ? [at] : run.entrances;
+  await run.witness.putMany(id, backlogs[backlog], backlogMs);
+  run.report.count('backlogs');
 }
 
 export const events: Readonly<Record<string, DayEvent>> = {
@@ -92,6 +110,15 @@ export const endings: Readonly<Record<string, DayEvent>> = {
     }
     await setTimeout(random.between(500, 1_500));
     await run.stop(order.slice(-1), 'SIGKILL');
+  },
+};
+
+/** V2: all that a layout promises. A cluster with a witness promises nothing while a server catches up. */
+export const layoutEndings: Readonly<Record<string, DayEvent>> = {
+  'loss-when-healthy': async ({ run, minority }) => {
+    await run.network.unlimit();
+    await run.healthy();
+    await run.stop(minority, 'SIGKILL');
   },
 };
 

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { prepareLevelStore } from '../../../../src/log/engine/level-files.js';
 import { withMemoryCap } from '../../../bench/cgroups.js';
 import { addReplicas } from '../../../bench/cluster.js';
+import { type Layout, layouts, type Site, serversOf } from '../../base/layouts.js';
 import { Lab, type NewServer } from '../../processes/cluster.js';
 import { NameServer } from '../../processes/name-server.js';
 import { idsOf, namespacedLab } from '../../processes/namespaced.js';
@@ -25,7 +26,10 @@ export type Defer = (cleanup: () => unknown) => void;
 /** Resolves when the cluster serves. */
 export async function startCluster(plan: ClusterPlan, dir: string, defer: Defer): Promise<Cluster> {
   const { demo, from, count = 3, replicas = 0 } = plan;
-  const ids = demo ? idsOf(demo) : Array.from({ length: count }, (_, at) => `s${at + 1}`);
+  const layout: Layout | undefined = plan.layout && layouts[plan.layout];
+  const sites = layout ? serversOf(layout) : [];
+  const numbered = Array.from({ length: count }, (_, at) => `s${at + 1}`);
+  const ids = demo ? idsOf(demo) : layout ? sites.map(({ id }) => id) : numbered;
   const network = plan.hasNetwork ? await Network.open(ids) : undefined;
   defer(() => network?.close());
   if (demo !== undefined) {
@@ -50,12 +54,22 @@ export async function startCluster(plan: ClusterPlan, dir: string, defer: Defer)
     env: { NODE_COMPILE_CACHE: join(tmpdir(), 'node-compile-cache'), MALLOC_ARENA_MAX: '2' },
     placeOf: (id) => byName(placeOf(id, plan, network), names),
   });
-  if (names) lab.list(ids, (id) => `${id}.test:7100`);
+  for (const site of sites) lab.named(site.id).flags = flagsOf(site);
+  const founders = ids.filter((id) => !sites.some((s) => s.id === id && s.kind === 'replica'));
+  lab.list(founders, names && ((id) => `${id}.test:7100`));
   defer(() => lab.stop());
   await lab.launch();
+  if (layout?.length !== undefined) {
+    await lab.client().setChainLength(layout.length);
+    await lab.until('the chain has its length', ({ members }) => members.length === layout.length);
+  }
   // etcd has no read replicas.
   if (isOurs) await addReplicas(lab, replicas);
   return { lab, network, names };
+}
+
+function flagsOf({ zone, kind }: Site): readonly string[] {
+  return [`--zone=${zone}`, ...{ member: [], replica: ['--spare'], witness: ['--witness'] }[kind]];
 }
 
 /** Clients keep their address. The other servers come to whichever address the name has. */

@@ -1,4 +1,5 @@
 /* What one run does: a cluster, and names from the tables in faults.ts, loads.ts and checks.ts. */
+import type { LayoutName } from '../../base/layouts.js';
 import type { ServersOptions } from '../../processes/cluster.js';
 import type { Counts } from '../../processes/namespaced.js';
 
@@ -13,6 +14,8 @@ export interface ClusterPlan
   /** The main.js of another version, which the demo's processes run until their restart. */
   readonly from?: string | undefined;
   readonly replicas?: number;
+  /** Its servers run in place of `count` and `replicas`. Only for KeychainDB. */
+  readonly layout?: LayoutName;
   /** Each process has a network namespace. It needs root and iproute2. */
   readonly hasNetwork?: boolean;
   /** The servers know each other by names, which a name server of the run resolves. It needs `hasNetwork`. */

@@ -59,7 +59,8 @@ export class Report {
   }
 
   get shape(): string {
-    const { demo, count = 3, replicas } = this.plan.cluster;
+    const { demo, count = 3, replicas, layout } = this.plan.cluster;
+    if (layout) return `layout ${layout}`;
     if (demo) return 'servers' in demo ? `${demo.servers} servers` : `${demo.nodes} nodes`;
     if (replicas && this.product !== 'etcd') return `${count}+${replicas} servers`;
     return count === 1 ? '1 server' : `${count} servers`;

@@ -189,7 +189,7 @@ export class Run {
     return servingIds(await lab.serving(running, this.healMs).catch(Stuck.rethrow));
   }
 
-  /** Waits until /health and /readyz pass at all servers at once. */
+  /** Waits until /health and /readyz pass at all servers at once. A witness has only /readyz. */
   async healthy(): Promise<void> {
     const check = async (id: string, path: string): Promise<void> => {
       const response = await this.lab.fetch(id, path);
@@ -199,8 +199,8 @@ export class Run {
         throw new Error(`${id}${path}: ${text.replaceAll('\n', ' ')}`);
     };
     await this.eventually('the health checks pass', async () => {
-      for (const path of ['/readyz', '/health'])
-        await Promise.all(this.lab.ids.map((id) => check(id, path)));
+      await Promise.all(this.lab.ids.map((id) => check(id, '/readyz')));
+      await Promise.all(this.lab.of('proxy').map(({ id }) => check(id, '/health')));
     });
     this.say('the health checks pass');
   }
