@@ -30,7 +30,7 @@ export function isMinority(cluster: SimCluster, forgetful: Machine): boolean {
   const members = view ? [...servingOf(view), ...(view.eligible?.stores ?? [])] : [];
   const holders = members.filter(({ id }) => !lost.some((machine) => machine.id === id));
   return (
-    lost.length < minCopies &&
+    lost.filter(({ isWitness }) => !isWitness).length < minCopies &&
     holders.length > 0 &&
     groups.every((group) => group.members.length === 0 || isMajority(group, votes))
   );

@@ -14,9 +14,11 @@ import type { Acceptor } from '../../../src/rpc/streams/channel.js';
 import type { ProcessHost } from '../../../src/server/host.js';
 import { startServer } from '../../../src/server/roles/server.js';
 import { CheckFailure, check } from '../base/check.js';
+import { type Site, serversOf } from '../base/layouts.js';
 import type { MemoryEngine } from '../base/memory-engine.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import { Answers } from './answers.js';
+import { arrange } from './arrangement.js';
 import { AuthorWitness } from './authors.js';
 import type { CommittedChanges } from './committed-changes.js';
 import { Coverage } from './coverage.js';
@@ -87,7 +89,7 @@ export class SimCluster {
   ]);
   readonly spans: Spans;
   readonly programs: Programs;
-  /** Some nodes start with --spare. In any cluster a fault may make a spare of a member. */
+  /** Some nodes start with --spare, or a length leaves members out. In any cluster a fault may make a spare of a member. */
   readonly hasSpares: boolean;
   readonly timing: Timing;
   readonly random: SeededRandom;
@@ -110,7 +112,7 @@ export class SimCluster {
   constructor(options: ClusterOptions) {
     this.#options = options;
     this.random = options.random;
-    const { servers, spares, coordinators = 0, nodes = 0, proxies = 0 } = options;
+    const { servers, spares, layout, coordinators = 0, nodes = 0, proxies = 0 } = options;
     this.timing = options.timing ?? this.random.pick(timings);
     this.spans = new Spans(options.isTraced ?? false, this.coverage);
     this.drift = options.drift ?? this.timing.drift * 0.99;
@@ -122,8 +124,9 @@ export class SimCluster {
     );
     this.network = new Network(this.schedule, this.random.fork());
     this.#flags = new Flags(this, options);
-    this.hasSpares = spares !== undefined;
-    if (servers !== undefined) this.#addMachines('s', serverRoles, servers.count);
+    this.hasSpares = (spares ?? layout?.replicas ?? layout?.length) !== undefined;
+    if (layout !== undefined) for (const site of serversOf(layout)) this.#addSite(site);
+    else if (servers !== undefined) this.#addMachines('s', serverRoles, servers.count);
     else {
       this.#addMachines('coordinator-', ['coordinator'], coordinators);
       this.#addMachines('node-', ['node'], nodes);
@@ -135,6 +138,12 @@ export class SimCluster {
     const spares = kinds.includes('node') ? this.#options.spares : undefined;
     for (let i = 0; i < members + (spares?.count ?? 0); i += 1)
       this.add(`${prefix}${i + 1}`, { kinds, isSpare: i >= members, zone: spares?.zones[i] });
+  }
+
+  #addSite({ id, zone, kind }: Site): void {
+    const isWitness = kind === 'witness';
+    const kinds = isWitness ? (['coordinator'] as const) : serverRoles;
+    this.add(id, { kinds, zone, isWitness, isSpare: kind === 'replica' });
   }
 
   /** One more machine, by default a server. It is not started. */
@@ -244,11 +253,13 @@ export class SimCluster {
 
   /** An operator asks until the chain has its length and its minimum. */
   #configure(): void {
-    const { spares, minCopies: count } = this.#options;
+    const { spares, layout, minCopies: count } = this.#options;
     const view = this.ghost.decided;
     const operator = this.leader?.coordinator?.operator;
     const refused = (): void => undefined;
-    if (spares?.length && !view?.length)
+    if (layout !== undefined) {
+      if (!this.hasOperator || arrange(layout, view, operator) !== 'not yet') return;
+    } else if (spares?.length && !view?.length)
       operator?.setChainLength({ length: spares.length, expectedEpoch: 0 }, 1_000).catch(refused);
     else if (count !== undefined && view?.minCopiesOverride === undefined)
       operator?.setMinCopies({ count, expectedEpoch: 0 }, 1_000).catch(refused);

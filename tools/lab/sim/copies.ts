@@ -1,5 +1,5 @@
 import type { View } from '../../../src/gen/keychaindb/v1/coordinator.js';
-import { everyoneIn, nameKey, servingOf } from '../../../src/model/view.js';
+import { everyoneIn, isFullMember, nameKey, servingOf } from '../../../src/model/view.js';
 import { check } from '../base/check.js';
 import type { Coverage } from './coverage.js';
 import type { Machine } from './machine.js';
@@ -8,8 +8,10 @@ import type { Machine } from './machine.js';
 
 /** All that the minimum may depend on, as text. */
 export function operatorSettings(view: View): string {
-  const nodes = new Set(everyoneIn(view).map(({ id, spare }) => `${id}:${spare}`));
-  return [...[...nodes].sort(), view.length, view.minCopiesOverride].join();
+  const nodes = new Set(everyoneIn(view).map((m) => `${m.id}:${isFullMember(m)}`));
+  const { length, membersAtLength, minCopiesOverride, witness, zones } = view;
+  const settings = [length, membersAtLength, minCopiesOverride, witness?.id, zones?.names];
+  return [...[...nodes].sort(), ...settings].join();
 }
 
 /** For two views that follow each other. */
@@ -32,15 +34,17 @@ export function checkMinimumChange(before: View, after: View, coverage: Coverage
   check(!isDrained, 'copies', 'no drain leaves a view short', facts);
 }
 
-/** For a healed cluster: two or more servers need a majority of the copies, and separate nodes one. */
+/** For a healed cluster: two or more servers need a majority of the copies, of which a witness stands for one; and separate nodes one. */
 export function checkDefaultMinimum(view: View | undefined, machines: readonly Machine[]): void {
   if (view === undefined || view.minCopiesOverride !== undefined) return;
   const { minCopies = 1 } = view;
   const serving = machines.filter(({ id }) => servingOf(view).some((m) => m.id === id));
   const members = serving.filter(({ id }) => view.members.some((m) => m.id === id && !m.spare));
+  const witnesses = view.witness === undefined ? 0 : 1;
+  const isMajority = 2 * (minCopies + witnesses) > members.length + witnesses;
   const facts = { minCopies, members: members.length };
   if (serving.some(({ isServer }) => !isServer))
     check(minCopies === 1, 'copies', 'separate nodes serve while one is left', facts);
   else if (members.filter(({ raft }) => raft !== undefined).length >= 2)
-    check(2 * minCopies > members.length, 'copies', 'a write needs a majority of servers', facts);
+    check(isMajority, 'copies', 'a write needs a majority of servers', facts);
 }

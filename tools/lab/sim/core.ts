@@ -1,7 +1,7 @@
 import { equalBytes } from '../../../src/base/bytes.js';
 import { isSuspect } from '../../../src/chain/protocol/disputes.js';
 import { type Member, MemberState, type View } from '../../../src/gen/keychaindb/v1/coordinator.js';
-import { isShort, servingOf, sparesOf } from '../../../src/model/view.js';
+import { isShort, mayEnter, servingOf, sparesOf } from '../../../src/model/view.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import type { SimCluster } from './cluster.js';
 import { checkDefaultMinimum } from './copies.js';
@@ -120,7 +120,8 @@ export class Core {
     const { nodes } = this;
     if (view === undefined || isShort(view)) return false;
     const { members } = view;
-    if (members.some((m) => m.state !== MemberState.SERVING || !nodes.includes(m.id))) return false;
+    const stays = (m: Member): boolean => m.state === MemberState.SERVING && m.leaving !== true;
+    if (!members.every((m) => stays(m) && nodes.includes(m.id))) return false;
     const spares = sparesOf(view).filter(({ id }) => nodes.includes(id));
     if (members.length + spares.length !== nodes.length || !this.#isSettled(view, spares))
       return false;
@@ -135,7 +136,8 @@ export class Core {
   }
 
   /** A spare that was slow does not enter a full chain for the sake of its zone (R32). */
-  #isSettled(view: View, spares: readonly Member[]): boolean {
+  #isSettled(view: View, all: readonly Member[]): boolean {
+    const spares = all.filter((spare) => mayEnter(view, spare));
     if (isSettled(view, spares)) return true;
     if (view.members.length !== view.length) return false;
     for (const { coordinator } of this.#cluster.of('coordinator')) {
@@ -193,7 +195,7 @@ export class Core {
     }
     for (const id of this.nodes) {
       const known = all.find((m) => m.id === id);
-      if (known !== undefined && !known.drained) continue;
+      if (known !== undefined && !known.drained && known.leaving !== true) continue;
       const { address, isSpare } = this.#cluster.named(id);
       const added = { id, address, spare: known?.spare ?? isSpare, expectedEpoch: 0 };
       leader.coordinator.operator.addMember(added, 1_000).catch(() => undefined);

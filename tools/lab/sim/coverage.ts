@@ -99,6 +99,12 @@ export const mustMeet = [
   'restored from the archived log',
   'gap in the archive',
   'promise of the archive restored',
+  'layout survived',
+  'zone destroyed',
+  'spare joined before a member left',
+  'vote regained outside the chain',
+  'waited for the newest copy',
+  'sorted by zone',
 ] as const;
 
 export type Met = (typeof mustMeet)[number];

@@ -76,6 +76,7 @@ import {
   sparePaused,
 } from './spare-faults.js';
 import type { Fault, Weather } from './weather.js';
+import { witnessReplaced, zoneCutOff, zoneFails, zonesChange } from './zone-faults.js';
 
 /** One fault of a run's schedule. It draws its chances from its own seed, so that others can be left out around it. */
 export interface PlannedFault {
@@ -98,6 +99,8 @@ const mixes = {
   spares: { chance: 0.5, everyMs: [500, 2_500] },
   /** The usual faults that damage a disk seldom meet a moment at which the chain can bear them. */
   damage: { chance: 1, everyMs: [1_000, 2_500] },
+  /** For layouts. Surplus members must also leave and return. */
+  zones: { chance: 0.6, everyMs: [700, 2_500] },
   /** From the first start on, and more than a cluster may survive. */
   founding: { chance: 0.5, everyMs: [600, 2_500] },
 } as const;
@@ -164,7 +167,7 @@ const faults = {
   'name server fails': { begin: nameServerFails, usual: 2, coordinators: 1, founding: 1 },
   'stream dies silently': { begin: streamDies, usual: 1 },
   'operator removes and adds': { begin: removeAndAdd, usual: 1, coordinators: 2 },
-  'operator drains': { begin: drain, usual: 1, coordinators: 1 },
+  'operator drains': { begin: drain, usual: 1, coordinators: 1, zones: 1 },
   'node ends': { begin: endNode, usual: 1 },
   'operator reorders': { begin: reorder, usual: 1, coordinators: 2 },
   'operator keeps spares': { begin: spares, usual: 1, coordinators: 1 },
@@ -188,7 +191,7 @@ const faults = {
   'coordinator goes back': { begin: coordinatorGoesBack, usual: 1 },
   'snapshot breaks': { begin: snapshotBreaks, usual: 1 },
   'batch lost': { begin: batchLost, usual: 1 },
-  'server stops': { begin: serverStops, usual: 2 },
+  'server stops': { begin: serverStops, usual: 2, zones: 1 },
   'server replaced': {
     begin: serverReplaced,
     usual: 2,
@@ -208,6 +211,10 @@ const faults = {
   'source fails': { begin: sourceFails, spares: 1 },
   'member stays away': { begin: memberStaysAway, spares: 1 },
   'length changes': { begin: lengthChanges, spares: 1 },
+  'zone fails': { begin: zoneFails, zones: 2 },
+  'zone cut off': { begin: zoneCutOff, zones: 1 },
+  'zones change': { begin: zonesChange, zones: 1 },
+  'witness replaced': { begin: witnessReplaced, zones: 1 },
   'member loses a batch': { begin: memberLosesBatch, damage: 1 },
   'damage beside a failing disk': { begin: damageBesideFailingDisk, damage: 2 },
   'damage on a failing disk': { begin: damageOnFailingDisk, damage: 1 },

@@ -5,6 +5,7 @@ import type { CompactionOptions } from '../../../src/chain/store/compaction.js';
 import type { OperationLimits } from '../../../src/model/operations/limits.js';
 import { noPages } from '../../../src/net/http/web-pages.js';
 import type { CoordinatorConfig, ServerConfig } from '../../../src/server/config.js';
+import type { Layout } from '../base/layouts.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import type { SimArchive } from './archive.js';
 import type { Machine } from './machine.js';
@@ -31,6 +32,8 @@ export interface ClusterOptions {
   /** The servers start with --cluster, in place of --initial-cluster, --join and --replace. */
   readonly isListed?: boolean;
   readonly spares?: SpareOptions | undefined;
+  /** With `servers` and `isListed`: it names the machines, in place of `servers.count`. An operator makes its settings at the start. */
+  readonly layout?: Layout | undefined;
   /** An operator runs `chain min-copies` at the start. */
   readonly minCopies?: number;
   /** Some machines begin with an older release. Drawn by chance if absent. */
@@ -135,6 +138,8 @@ export class Flags {
     };
     const own = { id, timing: cluster.timing, recordLevel: cluster.programs.levelOf(id) };
     const peers = { listen: address, advertise: flags.advertise ?? address };
+    if (machine.isWitness)
+      return { ...own, peers, coordinator: roles.coordinator, witness: { zone } };
     if (machine.isServer) return { ...own, peers, ...roles };
     const { kind } = machine.role('node');
     return {

@@ -16,6 +16,7 @@ import {
   servingOf,
 } from '../../../src/model/view.js';
 import { check } from '../base/check.js';
+import { isGrouped } from '../base/layouts.js';
 import { checkNode } from '../chain/invariants.js';
 import { type LogEntry, logEntryOf, requestName } from '../revisions/log-entry.js';
 import { checkMinimumChange } from './copies.js';
@@ -610,9 +611,12 @@ export class Ghost {
     const stayed = is.every((m) => was.some((o) => nameKey(o) === nameKey(m)));
     const isPermuted = was.length === is.length && stayed && !sameOrder(was, is);
     if (!isPermuted || after.epoch !== before.epoch + 1) return;
-    check(this.orders.has(after.epoch), 'operator', 'an order is made on the view that it names', {
+    const isNamed = this.orders.has(after.epoch);
+    const isSort = !isSorted(before) && isSorted(after) && after.hasManualOrder !== true;
+    check(isNamed || isSort, 'operator', 'an order is made on the view that it names', {
       epoch: after.epoch,
     });
+    if (!isNamed) this.#coverage.count('sorted by zone');
     this.#ordered = after.epoch;
     this.#coverage.count('reordered');
     if (after.members.length > is.length) this.#coverage.count('reordered while one joins');
@@ -636,6 +640,13 @@ export class Ghost {
 
 const sameOrder = (a: readonly Member[], b: readonly Member[]): boolean =>
   a.map(nameKey).join() === b.map(nameKey).join();
+
+function isSorted(view: View): boolean {
+  return isGrouped(
+    servingOf(view).map(({ zone }) => zone),
+    view.zones?.names,
+  );
+}
 
 function textOf(view: View): string {
   return view.members.map((m) => `${nameKey(m)}:${m.state}`).join(' ');

@@ -1,4 +1,4 @@
-import { everyoneIn, servingOf } from '../../../src/model/view.js';
+import { everyoneIn, mayEnter, servingOf } from '../../../src/model/view.js';
 import { isMajority } from '../../../src/raft/group.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import type { Clients } from './clients.js';
@@ -15,20 +15,34 @@ import type { Machine } from './machine.js';
 /** Resolves with the servers that are left. @param isWhole every member serves, so any of them has all commits */
 export async function destroyMinority(
   cluster: SimCluster,
-  { workload }: Clients,
+  clients: Clients,
   random: SeededRandom,
   isWhole: boolean,
 ): Promise<Core> {
-  const view = cluster.ghost.decided;
-  if (view === undefined || !tolerates(cluster, [], isWhole)) return Core.all(cluster);
+  if (!tolerates(cluster, [], isWhole)) return Core.all(cluster);
   const destroyed: Machine[] = [];
   // The loss of a server that is out of the chain proves little.
   const serving = random.chance(0.7) ? cluster.serving.map(({ machine }) => machine) : [];
+  const { machines } = cluster;
+  const { zone } =
+    machines[0]?.zone !== undefined && random.chance(0.5) ? random.pick(machines) : {};
   for (const machine of new Set([
+    ...machines.filter((each) => zone !== undefined && each.zone === zone),
     ...shuffled(serving, random),
     ...shuffled(cluster.machines, random),
   ]))
     if (tolerates(cluster, [...destroyed, machine], isWhole)) destroyed.push(machine);
+  return destroy(cluster, clients, destroyed);
+}
+
+/** Resolves with the servers that are left, when they have taken writes and served every key. */
+export async function destroy(
+  cluster: SimCluster,
+  { workload }: Clients,
+  destroyed: readonly Machine[],
+): Promise<Core> {
+  const view = cluster.ghost.decided;
+  if (view === undefined) return Core.all(cluster);
   for (const machine of destroyed) {
     cluster.trace(machine.id, 'is destroyed');
     cluster.crash(machine, true);
@@ -53,6 +67,9 @@ export async function destroyMinority(
     return Core.all(cluster);
   }
   if (destroyed.length > 0) cluster.coverage.count('minority destroyed');
+  const left = cluster.machines.filter(({ isLost }) => !isLost);
+  if (destroyed.some(({ zone }) => left.every((machine) => machine.zone !== zone)))
+    cluster.coverage.count('zone destroyed');
   return core;
 }
 
@@ -78,8 +95,10 @@ function haveCopies(cluster: SimCluster, left: readonly Machine[], isWhole: bool
   const { minCopies = 1, length } = view;
   const isIntact = ({ id }: Pick<Machine, 'id'>): boolean =>
     left.some((machine) => machine.id === id && !machine.role('node').needsRefill);
-  const lost = cluster.machines.filter((machine) => !isIntact(machine)).length;
-  const able = cluster.nodesOf(everyoneIn(view).filter(({ spare }) => !spare || length > 0));
+  const lost = cluster.machines.filter((each) => !each.isWitness && !isIntact(each)).length;
+  const able = cluster.nodesOf(
+    everyoneIn(view).filter((m) => !m.spare || (length > 0 && mayEnter(view, m))),
+  );
   return (
     lost < (isWhole ? servingOf(view).length : minCopies) &&
     able.filter(isIntact).length >= minCopies

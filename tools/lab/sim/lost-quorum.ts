@@ -1,7 +1,7 @@
 import { toHex } from '../../../src/base/bytes.js';
 import { KeychainError } from '../../../src/base/errors.js';
 import { type RecoveryPlan, RecoveryService } from '../../../src/gen/keychaindb/v1/recovery.js';
-import { everyoneIn, servesIn } from '../../../src/model/view.js';
+import { everyoneIn, isFullMember, servesIn } from '../../../src/model/view.js';
 import { isVoter } from '../../../src/raft/group.js';
 import type { Network } from '../../../src/rpc/network.js';
 import { coordinatorsMax } from '../../../src/server/bootstrap/intent.js';
@@ -40,9 +40,10 @@ export class LostQuorum {
     const { random, machines } = cluster;
     await this.bringBack([]);
     const lost = this.#majority();
-    const survivors = machines.filter((machine) => !lost.includes(machine));
+    const servers = machines.filter(({ isWitness }) => !isWitness);
+    const survivors = servers.filter((machine) => !lost.includes(machine));
     if (survivors.length === 0 || survivors.some((each) => each.role('node').rotten)) return;
-    const refusal = await this.ask(random.pick(machines));
+    const refusal = await this.ask(random.pick(servers));
     check(refusal instanceof KeychainError, 'recovery', 'a cluster with a quorum is not recovered');
     const former = cluster.histories.newest;
     const hasAll = await this.#lose(lost, survivors);
@@ -72,7 +73,7 @@ export class LostQuorum {
     const { revision, decided } = cluster.ghost;
     check(revision > former.ghost.revision + 2 ** 29, 'recovery', 'no revision is used again');
     check(decided?.strictFlags === true, 'recovery', 'flags keep their meaning');
-    for (const { id, quarantined } of machines.filter((m) => m !== kept && !emptied.includes(m)))
+    for (const { id, quarantined } of servers.filter((m) => m !== kept && !emptied.includes(m)))
       check(quarantined.includes(former.id), 'recovery', 'old data is quarantined', { id });
     cluster.coverage.count('quorum recovered');
   }
@@ -118,10 +119,12 @@ export class LostQuorum {
     for (const machine of machines) cluster.start(machine);
     const isBack = (machine: Machine): boolean => {
       const { id, raft, node, clusterId } = machine;
-      if (clusterId !== cluster.histories.newest.id || node?.view === undefined) return false;
-      if (!serves(machine) && !node.state.replica.isCurrent) return false;
-      const isSpare = everyoneIn(node.view).some((m) => m.id === id && m.spare);
-      if (!isSpare && !serves(machine)) return false;
+      const view = machine.isWitness ? machine.role('coordinator').coordinator?.view : node?.view;
+      if (clusterId !== cluster.histories.newest.id || view === undefined) return false;
+      const member = everyoneIn(view).find((m) => m.id === id);
+      const isCurrent = member?.spare === true && node?.state.replica.isCurrent === true;
+      if (!serves(machine) && !isCurrent && view.witness?.id !== id) return false;
+      const isSpare = member !== undefined && !isFullMember(member);
       // A voter may have been in a power cut when this call began.
       const voters = cluster.machines.flatMap((each) => (each.isUp && each.raft) || []);
       if (raft === undefined) return isSpare || machine.isSpare || voters.length >= coordinatorsMax;

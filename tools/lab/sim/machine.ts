@@ -23,6 +23,7 @@ export interface MachineOptions {
   readonly schedule: Schedule;
   readonly random: SeededRandom;
   readonly isSpare?: boolean;
+  readonly isWitness?: boolean;
   readonly zone?: string | undefined;
   /** The store of its node reports syncs that it doesn't do. */
   readonly ignoreSync?: boolean | undefined;
@@ -42,6 +43,8 @@ export class Machine {
   readonly roles: readonly Place[];
   /** Its node starts with --spare. */
   readonly isSpare: boolean;
+  /** A server whose only role is the coordinator. */
+  readonly isWitness: boolean;
   readonly zone: string | undefined;
   /** For the other processes. */
   address: string;
@@ -80,13 +83,14 @@ export class Machine {
     this.#options = options;
     this.id = options.id;
     this.isSpare = options.isSpare ?? false;
+    this.isWitness = options.isWitness ?? false;
     this.zone = options.zone;
     this.address = addressOf(this.id);
     this.roles = options.kinds.map((kind) => new Place(kind, this));
   }
 
   get isServer(): boolean {
-    return this.roles.length > 1;
+    return this.roles.length > 1 || this.isWitness;
   }
 
   get hasBlobs(): boolean {

@@ -9,7 +9,7 @@ import type { View } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import type { EntryId } from '../../../src/gen/keychaindb/v1/log.js';
 import type { LogBlock } from '../../../src/log/event-log.js';
 import type { Store } from '../../../src/log/open-log.js';
-import { isShort, servesIn } from '../../../src/model/view.js';
+import { everyoneIn, isShort, servesIn } from '../../../src/model/view.js';
 import { isVoter } from '../../../src/raft/group.js';
 import type { RaftHandle } from '../../../src/raft/runtime.js';
 import type { RoleObserver } from '../../../src/server/host.js';
@@ -278,6 +278,7 @@ export class ProcessObserver implements RoleObserver {
       }
       if (event.type === 'ReplicaCaughtUp' && this.#machine.isSpare)
         this.#machine.hasForgotten = false;
+      if (event.type === 'ReplicaCaughtUp') this.#surplusCaughtUp(place, node);
       const text = textOf(event);
       if (text !== undefined) this.#cluster.trace(id, text);
       try {
@@ -286,6 +287,14 @@ export class ProcessObserver implements RoleObserver {
         if (!process.isDead && place.process === process) this.#cluster.fail(error);
       }
     });
+  }
+
+  /** V3: a surplus member may never serve. It is refilled when it has caught up with a full chain. */
+  #surplusCaughtUp(place: Place, { state: { active } }: NodeHandle): void {
+    if (active === undefined || isShort(active) || place.rotten === true) return;
+    if (!everyoneIn(active).some(({ id, surplus }) => id === place.id && surplus)) return;
+    place.needsRefill = false;
+    this.#machine.hasForgotten = false;
   }
 }
 

@@ -1,6 +1,9 @@
+import { type Layout, layoutNames, layouts } from '../base/layouts.js';
 import { SeededRandom } from '../base/seeded-random.js';
 import type { Load } from './clients.js';
 import type { ClusterOptions, SpareOptions } from './cluster.js';
+import { shuffled } from './core.js';
+import { type Drill, drillNames } from './drills.js';
 import { addFaults, type PlannedFault, type Topology } from './fault-plan.js';
 
 /**
@@ -15,6 +18,7 @@ export interface Plan
     Pick<
       ClusterOptions,
       | 'compaction'
+      | 'layout'
       | 'minCopies'
       | 'isMixed'
       | 'isTraced'
@@ -45,12 +49,16 @@ export interface Plan
   /** The cluster needs users, and all clients are root. */
   readonly hasUsers?: boolean;
   readonly spares?: SpareOptions;
+  /** For a layout: what follows the faults, if all heal. */
+  readonly drills?: readonly Drill[];
 }
 
 /** Gives the choice of spares a random stream of its own. */
 const sparesSalt = 0x5ba20175;
 /** The same for the shape of the run. */
 const shapeSalt = 0x0da3a70f;
+/** The same for layouts. */
+const layoutSalt = 0x1a7007c5;
 /** Milliseconds for which empty servers with --cluster only listen. */
 const listeningMs = 3_000;
 /** Full members beside spares. Longer chains cost time, and leave nothing for a spare to feed. */
@@ -71,11 +79,9 @@ const topologies: readonly Topology[] = [
   '--cluster',
 ];
 
-/** The plan of `npm run sim`. A third of the seeds have spares, and a quarter have more damage. */
-export function mixedPlanOf(seed: number, faultsMs: number): Plan {
-  const random = new SeededRandom(seed ^ shapeSalt);
-  const plain: Plan = {
-    ...planOf(seed, faultsMs, topologies[seed % topologies.length]),
+function variedPlanOf(seed: number, faultsMs: number, topology?: Topology): Plan {
+  return {
+    ...planOf(seed, faultsMs, topology),
     // One run in four: tracing writes to the disk as well.
     isTraced: seed % 4 === 3,
     hasTinyBudget: seed % 7 === 5,
@@ -83,7 +89,15 @@ export function mixedPlanOf(seed: number, faultsMs: number): Plan {
     // In one run in four nodes forget clients that may still try again: these must be refused, and nothing runs twice.
     sessionSilenceMs: seed % 4 === 1 ? 1_000 : undefined,
   };
+}
+
+/** The plan of `npm run sim`. A seventh of the seeds have a layout. Of the others a third have spares, and a quarter more damage. */
+export function mixedPlanOf(seed: number, faultsMs: number): Plan {
+  const random = new SeededRandom(seed ^ shapeSalt);
+  const plain = variedPlanOf(seed, faultsMs, topologies[seed % topologies.length]);
   if (plain.topology === '--cluster' && random.chance(1 / 8)) return foundingPlanOf(seed, faultsMs);
+  if (plain.topology === '--cluster' && new SeededRandom(plain.coreSeed ^ layoutSalt).chance(1 / 4))
+    return layoutPlanOf(seed, faultsMs);
   const hasLongCopy =
     plain.topology === '--cluster' && plain.ending === 'all heal' && random.chance(0.8);
   const plan = !hasLongCopy && random.chance(1 / 3) ? withSpares(plain) : { ...plain, hasLongCopy };
@@ -102,6 +116,36 @@ export function foundingPlanOf(seed: number, faultsMs: number): Plan {
     faults: addFaults({ ...plan, faults: [] }, 'founding', random),
     ending: 'all heal',
   };
+}
+
+/** Servers in zones (V2). A third of the plans name zones for the chain. */
+export function layoutPlanOf(seed: number, faultsMs: number): Plan {
+  const { minCopies: _, ...plain } = variedPlanOf(seed, faultsMs, '--cluster');
+  const random = new SeededRandom(plain.clusterSeed ^ layoutSalt);
+  const layout = varied(layouts[random.pick(layoutNames)], random);
+  const count = layout.members.length;
+  const allFound = plain.ending === 'lost quorum' || random.chance(0.7);
+  let plan: Plan = {
+    ...plain,
+    layout,
+    nodes: count,
+    servers: allFound ? { count } : { count, founders: 1 + random.int(count) },
+    warmUpMs: plain.warmUpMs + 2_000,
+    drills: shuffled(drillNames, random).slice(0, 3),
+    ...(plain.ending === 'a core heals' && random.chance(0.5) && { ending: 'all heal' }),
+  };
+  plan = { ...plan, faults: addFaults(plan, 'zones', random) };
+  if (layout.length === undefined && layout.replicas === undefined) return plan;
+  return random.chance(0.5) ? { ...plan, faults: addFaults(plan, 'spares', random) } : plan;
+}
+
+/** The named zones leave room for the layout's minimum of copies. */
+function varied(layout: Layout, random: SeededRandom): Layout {
+  const { members, replicas } = layout;
+  const length = replicas && random.chance(0.5) ? { length: members.length } : {};
+  const zones = shuffled([...new Set(members)], random);
+  const chainZones = random.chance(0.5) ? zones : zones.filter((zone) => zone !== 'c');
+  return { ...layout, ...length, ...(random.chance(1 / 3) && { chainZones }) };
 }
 
 /** Adds 1 to 4 spares, and faults for them. */

@@ -1,8 +1,10 @@
 import { logBoundsDefault } from '../../../src/chain/protocol/limits.js';
+import { type LayoutName, layouts } from '../base/layouts.js';
 import { SeededRandom } from '../base/seeded-random.js';
 import type { Met } from './coverage.js';
+import type { Drill } from './drills.js';
 import type { FaultKind } from './fault-plan.js';
-import { foundingPlanOf, type Plan, planOf } from './plan.js';
+import { foundingPlanOf, layoutPlanOf, type Plan, planOf } from './plan.js';
 
 /** Departures from three servers under a light load. The faults begin in turn, one every `everyMs` on average. */
 interface Recipe extends Partial<Plan> {
@@ -17,6 +19,10 @@ const shortLog = {
   compaction: { bounds: { ...logBoundsDefault, entriesMax: 4 }, share: 1, chunkBytes: 1 },
 };
 const spares = { nodes: 2, watchers: 3, spares: { count: 4, length: 2, zones: [] } };
+
+function drilled(name: LayoutName, ...drills: readonly Drill[]): Recipe {
+  return { layout: layouts[name], drills, faultsMs: 0 };
+}
 
 /** What makes a rare situation likely. Any busy cluster with crashes meets the others. */
 const recipes: Partial<Record<Met, Recipe>> = {
@@ -104,6 +110,11 @@ const recipes: Partial<Record<Met, Recipe>> = {
   'snapshot to a spare': { ...spares, ...shortLog, kinds: ['spare damaged'] },
   'spare promoted': { ...roles, ...spares, kinds: ['member stays away'] },
   'spare makes room': { ...roles, ...spares, kinds: ['member stays away'] },
+  'zone destroyed': drilled('2+witness'),
+  'spare joined before a member left': drilled('5-length-3', 'drain', 'sigterm'),
+  'vote regained outside the chain': drilled('5-length-3', 'lostDisk'),
+  'waited for the newest copy': drilled('2+witness', 'lossesInTurn'),
+  'sorted by zone': drilled('2+2+witness', 'sort'),
 };
 
 const busy: Recipe = {
@@ -115,10 +126,11 @@ const busy: Recipe = {
   everyMs: 1_500,
 };
 
-/** A small run that is likely to meet the situation, whatever the seed. */
+/** A small run that is likely to meet the situation, whatever the seed. For 'layout survived' it is a whole seed with a layout. */
 export function provokingPlan(situation: Met, seed: number): Plan {
   const light = { clients: 2, pauseMs: 60, watchers: 0, leaseHolders: 0, compareMs: 60_000 };
   if (situation === 'founding survived') return { ...foundingPlanOf(seed, 4_000), ...light };
+  if (situation === 'layout survived') return layoutPlanOf(seed, 8_000);
   const { kinds = [], everyMs = 1_000, ...recipe } = recipes[situation] ?? busy;
   const { topology = '--cluster', nodes = 3, faultsMs = 6_000 } = recipe;
   const random = new SeededRandom(seed);

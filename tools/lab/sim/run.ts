@@ -10,6 +10,7 @@ import { Clients } from './clients.js';
 import { SimCluster } from './cluster.js';
 import { Core } from './core.js';
 import type { Met } from './coverage.js';
+import { Drills } from './drills.js';
 import { inject } from './fault-plan.js';
 import { survivesFounding } from './founding.js';
 import { strikeDuringCopy } from './long-copy.js';
@@ -187,7 +188,7 @@ class Run {
   }
 
   async #endServers(random: SeededRandom): Promise<Core> {
-    const [cluster, { ending }] = [this.#cluster, this.#plan];
+    const [cluster, { ending, layout, drills = [] }] = [this.#cluster, this.#plan];
     if (ending === 'a core heals') return destroyMinority(cluster, this.#clients, random, false);
     const all = Core.all(cluster);
     await all.recover();
@@ -197,6 +198,11 @@ class Run {
     }
     if (ending === 'lost quorum') {
       await new LostQuorum(cluster, this.#clients).strike();
+      await all.recover();
+    } else if (layout !== undefined) {
+      const drilled = new Drills(cluster, this.#clients, layout, random.fork());
+      const core = await drilled.run(drills, ending === 'blackout');
+      if (core !== undefined) return core;
       await all.recover();
     }
     if (ending === 'blackout') for (const machine of cluster.machines) cluster.crash(machine, true);
@@ -268,6 +274,7 @@ function situation(cluster: SimCluster): Readonly<Record<string, unknown>> {
       minCopies: view.minCopies,
       eligible: view.eligible?.stores.map(({ id }) => id),
       records: view.records,
+      zones: view.zones?.names,
       members: view.members.map((m) => `${m.id}:${m.state}`),
       others: view.others.map(
         (m) => `${m.id}:${m.state}${m.spare ? ' spare' : ''}${m.drained ? ' drained' : ''}`,

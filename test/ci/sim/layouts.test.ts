@@ -1,0 +1,37 @@
+import t from 'tap';
+import { isGrouped, type Layout, layouts, survives } from '../../../tools/lab/base/layouts.js';
+import { drillNames } from '../../../tools/lab/sim/drills.js';
+import { provokingPlan } from '../../../tools/lab/sim/rare-situations.js';
+import { runPlan } from '../../../tools/lab/sim/run.js';
+
+/* V1 to V4 on simulated clusters. The drills make their own checks. */
+
+const seed = Number(process.env['KEYCHAINDB_SEED'] ?? 1);
+
+const all: Readonly<Record<string, Layout>> = {
+  ...layouts,
+  '5-length-3 in two named zones': { ...layouts['5-length-3'], chainZones: ['b', 'a'] },
+  '3+replicas that stay outside': { ...layouts['3+replicas'], length: 3, chainZones: ['a'] },
+};
+
+t.setTimeout(0);
+
+for (const [name, layout] of Object.entries(all)) {
+  t.test(`${name}: all drills pass with the seed ${seed}`, { timeout: 0 }, async (t) => {
+    const plan = { ...provokingPlan('zone destroyed', seed), layout, drills: drillNames };
+    const { failure, met } = await runPlan({ ...plan, pauseMs: 200 });
+    if (failure) t.comment(failure.trace.slice(-100).join('\n'));
+    t.equal(failure?.error, undefined);
+    t.ok(met.has('layout survived'));
+  });
+}
+
+t.test('the checks know what a layout survives, and what a sorted chain is', async (t) => {
+  t.ok(survives(layouts['5-length-3'], ['s1', 's2']));
+  t.notOk(survives({ ...layouts['5-length-3'], chainZones: ['a', 'b'] }, ['s1', 's2']));
+  t.notOk(survives(layouts['2+witness'], ['s1', 'w']));
+  t.ok(survives(layouts['3+replicas'], ['s1', 'r1', 'r2']));
+  t.ok(isGrouped(['b', 'b', 'a'], ['c', 'b']));
+  t.notOk(isGrouped(['a', 'b', 'a']));
+  t.notOk(isGrouped(['a', 'b'], ['b']));
+});
