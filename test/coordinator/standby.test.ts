@@ -52,6 +52,27 @@ t.test('a spare makes room when the chain is too long; a full member never does'
   t.equal(detector.losses.heldMs('s', 0), 0, 'and is not held back for that');
 });
 
+t.test('a spare is not held back while a member waits for it to leave', async (t) => {
+  const lookIf = (leaving: boolean): string => {
+    const { members, ...rest } = view(5, 'a b c', 's~spare');
+    const marked = members.map((m) => (m.id === 'c' && leaving ? { ...m, leaving } : m));
+    const registry = registryOf({
+      ...rest,
+      members: marked,
+      length: leaving ? 3 : 4,
+      minCopies: 3,
+      minCopiesOverride: 3,
+    });
+    const replica = { current: true, source: 'a' };
+    const beats = [...'abcs'].map((id) => [beatOf(id, { replica }), 0] as const);
+    const { detector, look } = leader(registry, beats);
+    for (let i = 0; i < 3; i += 1) evicted(detector, 's', 'silent', 100_000);
+    return look();
+  };
+  t.equal(lookIf(false), '', 'a chain with its minimum can wait');
+  t.equal(lookIf(true), 'startSync s at 5');
+});
+
 t.test('a length below the minimum of copies does not make the view short', async (t) => {
   t.equal(look(1, 'a s~spare', '', { minCopies: 2 }), '');
   t.equal(look(1, 'a s~spare b', '', { minCopies: 2 }), 'evict s at 5');

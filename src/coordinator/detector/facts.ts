@@ -53,9 +53,9 @@ export class Facts {
     return this.now - this.state.viewSince;
   }
 
-  /** Otherwise no node is held back: another copy is worth more than a quiet or a fast chain. */
+  /** Otherwise no node is held back: another copy is worth more than a quiet or a fast chain. A member that leaves is soon gone (V3). */
   get hasCopies(): boolean {
-    return this.serving.length >= copiesToKeep(this.view);
+    return this.serving.filter((m) => m.leaving !== true).length >= copiesToKeep(this.view);
   }
 
   /** C5: do enough others serve that the member may leave although it works? */
