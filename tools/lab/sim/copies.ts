@@ -10,7 +10,7 @@ import type { Machine } from './machine.js';
 export function operatorSettings(view: View): string {
   const nodes = new Set(everyoneIn(view).map((m) => `${m.id}:${isFullMember(m)}`));
   const { length, membersAtLength, minCopiesOverride, witness, zones } = view;
-  const settings = [length, membersAtLength, minCopiesOverride, witness?.id, zones?.names];
+  const settings = [length, membersAtLength, minCopiesOverride, witness?.id, JSON.stringify(zones)];
   return [...[...nodes].sort(), ...settings].join();
 }
 
