@@ -48,7 +48,7 @@ export function kvMethods({ proxy, watches, clock, limits }: ApiParts): readonly
   return [
     ...operationMethods(proxy, limits),
     stream({ ...KVService.session, requestDeserialize: decodeOperations }, (call, channel) =>
-      acceptSession(proxy, clock, call.connection.budget, channel, call),
+      acceptSession(proxy, clock, call.connection.account.responses, channel, call),
     ),
     stream(watchDefinition, (_call, channel) => watches.accept(channel)),
   ];

@@ -5,13 +5,13 @@ import { deadlineMsDefault, deadlineMsMax } from '../base/limits.js';
 import type { Author } from '../gen/keychaindb/v1/log.js';
 import { recordedAuthor } from '../model/operations/author.js';
 import type { Asked } from '../model/operations/operation.js';
+import type { Account } from './account.js';
 import type { Peer } from './identity.js';
-import type { ResponseBudget } from './response-budget.js';
 
-/** One connection of a caller. Its calls share the budget. */
+/** One connection of a caller. Its calls share the account. */
 export interface Connection {
   readonly peer: Peer;
-  readonly budget: ResponseBudget;
+  readonly account: Account;
 }
 
 /** The address of a caller without its port, which differs for each connection. An IPv4 address has its usual form. */

@@ -4,14 +4,14 @@ import { KeychainError } from '../base/errors.js';
 import type { Random } from '../base/random.js';
 import { plain } from '../base/terminal-text.js';
 import { type Access, notItself } from './access.js';
+import { Account, type CallMemory } from './account.js';
+import type { Disconnect } from './budget.js';
 import type { Call, Connection } from './call.js';
 import { certifiedToken } from './certified-user.js';
 import type { StrictFlags } from './client-auth.js';
 import { type Handshake, ownClusterHeader, versionHeader } from './handshake.js';
 import type { Peer } from './identity.js';
 import type { Method, StreamMethod, UnaryMethod } from './method.js';
-import type { RequestMemory } from './request-memory.js';
-import { ResponseBudget, type ResponseMemory } from './response-budget.js';
 import type { Rule } from './rules.js';
 import type { Channel, ChannelHandler } from './streams/channel.js';
 import { forced, parseTraceparent, traceIdOf } from './streams/trace-context.js';
@@ -21,12 +21,6 @@ export const clusterHeader = 'x-keychaindb-cluster';
 /** With the value 1 the call is traced for certain, and the response names the trace. */
 export const traceAskedHeader = 'x-keychaindb-trace';
 export const traceIdHeader = 'x-keychaindb-trace-id';
-
-/** The memory of a process for calls. All of its addresses share it. */
-export interface CallMemory {
-  readonly requests: RequestMemory;
-  readonly responses: ResponseMemory;
-}
 
 /** Asks the chain whether a caller is an operator. */
 export interface OperatorCheck {
@@ -69,9 +63,9 @@ export class Guard {
     return this.#methods.get(path);
   }
 
-  /** @param cut ends the connection, if it holds memory and fetches nothing */
-  connect(peer: Peer, cut: (error: KeychainError) => void): Connection {
-    return { peer, budget: new ResponseBudget(this.options.memory.responses, cut) };
+  /** Close the account when the connection is gone. */
+  connect(peer: Peer, disconnect: Disconnect): Connection {
+    return { peer, account: new Account(this.options.memory, disconnect) };
   }
 
   /** Checks certificate, protocol version and cluster, and gives the call its token and trace. Returns the refusal, if there is one. */

@@ -67,7 +67,7 @@ export function execute(
   const edge: Edge = call;
   const asked = { id: 0, timeoutMs, trace, operation, token };
   if (!showsValues(operation)) return executor.execute(asked, edge);
-  return executeWithin(call.connection.budget, call, executor, asked, edge);
+  return executeWithin(call.connection.account.responses, call, executor, asked, edge);
 }
 
 const readResult: ResponseKind<OperationResult, OperationResult> = {

@@ -2,6 +2,7 @@ import { type Cancel, type Clock, every } from '../base/clock.js';
 import { KeychainError, overloaded } from '../base/errors.js';
 import { memoryBounds } from '../base/memory-bounds.js';
 import { RenewingSet } from '../base/renewing-map.js';
+import { Budget, type Claim, Share } from './budget.js';
 
 /*
  * Memory of a process for requests on their way in.
@@ -10,7 +11,7 @@ import { RenewingSet } from '../base/renewing-map.js';
  * request can complete, however the client interleaves them, and half-received requests never wait for each other. The reservation
  * lasts while the request runs: a slow chain slows the client down, too.
  *
- * Reservations are promises, and `bytes` is what has really arrived. That includes the first bytes of waiting requests, and the bytes
+ * Reservations are promises in a `Budget`, and `bytes` is what has really arrived. That includes the first bytes of waiting requests, and the bytes
  * of transports without reservations. Above the limit, the connection that holds most loses its oldest requests. This bound holds
  * whatever clients do. It also lets the process give away a reservation a second time, if its owner hardly uses it.
  */
@@ -33,8 +34,8 @@ const freedPart = 1 / 8;
 
 /** A request that does not run yet. */
 export interface Arrival {
-  /** The connection that it comes on; compared by identity. */
-  readonly connection: object;
+  /** Of the connection that it comes on. */
+  readonly share: RequestShare;
   /** Memory that it holds so far. Changed by `RequestMemory` alone. */
   heldBytes: number;
   /** Number of calls of `tick` before its last progress; Infinity while it waits for this process. Changed by `RequestMemory` alone. */
@@ -43,21 +44,16 @@ export interface Arrival {
   refuse(error: KeychainError): void;
 }
 
-interface Reservation {
-  readonly account: Account;
-  readonly bytes: number;
-  readonly admit: () => void;
+interface Reservation extends Claim {
   /** A stalled one counts only against its own connection. */
   state: 'waiting' | 'arriving' | 'stalled' | 'running';
   sinceTick: number;
 }
 
-/** What one connection uses. */
-class Account {
-  /** In the order of their turns. */
-  readonly waiting = new Set<Arrival>();
+/** The reservations of one connection. */
+export class RequestShare extends Share {
+  /** Bytes that have really arrived. */
   heldBytes = 0;
-  reservedBytes = 0;
   /** The last progress of any request, and of an admitted one. A client may send its requests one after the other. */
   heardAtTick = 0;
   admittedHeardAtTick = 0;
@@ -65,24 +61,26 @@ class Account {
 
 export class RequestMemory {
   readonly limit: number;
+  readonly budget: Budget;
   readonly #clock: Clock;
   /** Oldest first. */
   readonly #arrivals = new RenewingSet<Arrival>();
   readonly #reservations = new Map<Arrival, Reservation>();
-  readonly #accounts = new WeakMap<object, Account>();
-  /** Connections with waiting requests, in the order of their turns. */
-  readonly #waiting = new Set<Account>();
   #bytes = 0;
-  #reservedBytes = 0;
   /** Of admitted requests, since the last tick. */
   #receivedBytes = 0;
-  #isAdmitting = false;
   #ticks = 0;
   #stopTicks: Cancel | undefined;
 
   constructor(clock: Clock, limit = memoryBounds.requests.all) {
     this.#clock = clock;
     this.limit = limit;
+    this.budget = new Budget({
+      limitBytes: limit * reservedPart,
+      shareBytes: limit * connectionPart,
+      passingBytes: passingBytesMax,
+      slackBytes: limit * slackPart,
+    });
   }
 
   /** Bytes that all arrivals hold now. */
@@ -102,11 +100,11 @@ export class RequestMemory {
    */
   holds(arrival: Arrival, bytes: number, receivedBytes = 0): void {
     if (!this.#arrivals.has(arrival)) return;
-    const account = this.#accountOf(arrival);
-    account.heardAtTick = this.#ticks;
+    const { share } = arrival;
+    share.heardAtTick = this.#ticks;
     arrival.heardAtTick = Math.max(arrival.heardAtTick, this.#ticks);
     if (this.#isAdmitted(arrival)) {
-      account.admittedHeardAtTick = this.#ticks;
+      share.admittedHeardAtTick = this.#ticks;
       this.#receivedBytes += receivedBytes;
     }
     this.#charge(arrival, bytes);
@@ -128,22 +126,23 @@ export class RequestMemory {
   /** Calls `admit`, now or later, when the whole request may come. Only the first call for an arrival counts. */
   reserve(arrival: Arrival, bytes: number, admit: () => void): void {
     if (!this.#arrivals.has(arrival) || this.#reservations.has(arrival)) return;
-    const account = this.#accountOf(arrival);
-    const reservation: Reservation = { account, bytes, admit, state: 'waiting', sinceTick: 0 };
+    const reservation: Reservation = {
+      bytes,
+      state: 'waiting',
+      sinceTick: 0,
+      settle: (isGranted) => {
+        if (isGranted) {
+          reservation.state = 'arriving';
+          reservation.sinceTick = this.#ticks;
+          arrival.heardAtTick = this.#ticks;
+          admit();
+        } else this.end(arrival);
+      },
+    };
     this.#reservations.set(arrival, reservation);
-    const slack = this.limit * slackPart;
-    if (
-      bytes <= passingBytesMax &&
-      this.#fitsOwn(reservation, slack) &&
-      this.#fitsAll(reservation, slack)
-    ) {
-      this.#admit(arrival, reservation);
-      return;
-    }
     arrival.heardAtTick = Infinity;
-    account.waiting.add(arrival);
-    this.#waiting.add(account);
-    this.#admitWaiting();
+    if (arrival.share.tryTake(bytes)) reservation.settle(true);
+    else arrival.share.wait(reservation);
   }
 
   isWaiting(arrival: Arrival): boolean {
@@ -151,10 +150,9 @@ export class RequestMemory {
   }
 
   /** Should the connection of a waiting request send less of each request before it is admitted? */
-  isCrowded(arrival: Arrival): boolean {
-    const { heldBytes, reservedBytes } = this.#accountOf(arrival);
+  isCrowded({ share }: Arrival): boolean {
     const { limit } = this;
-    return heldBytes > reservedBytes + limit * slackPart || this.#bytes > limit / 2;
+    return share.heldBytes > share.bytes + limit * slackPart || this.#bytes > limit / 2;
   }
 
   /** The request is complete, and waits for its turn to run. */
@@ -184,12 +182,10 @@ export class RequestMemory {
   #unreserve(arrival: Arrival): void {
     const reservation = this.#reservations.get(arrival);
     if (reservation === undefined) return;
-    const { account, bytes, state } = reservation;
+    const { bytes, state } = reservation;
     this.#reservations.delete(arrival);
-    if (state === 'waiting') account.waiting.delete(arrival);
-    else account.reservedBytes -= bytes;
-    if (state === 'arriving' || state === 'running') this.#reservedBytes -= bytes;
-    this.#admitWaiting();
+    if (state === 'waiting') arrival.share.withdraw(reservation);
+    else arrival.share.release(bytes, state === 'stalled');
   }
 
   /**
@@ -201,17 +197,16 @@ export class RequestMemory {
     for (const arrival of this.#arrivals) {
       if (this.#silentTicks(arrival) > silentSecondsMax) this.#refuse(arrival, silent());
     }
-    const haveStalled = this.#receivedBytes < this.#reservedBytes * stalledPart;
+    const haveStalled = this.#receivedBytes < this.budget.bytes * stalledPart;
     this.#receivedBytes = 0;
     for (const [arrival, reservation] of this.#reservations) {
       const seconds = this.#ticks - reservation.sinceTick;
       if (reservation.state === 'running' && seconds > runningSecondsMax) this.end(arrival);
       else if (reservation.state === 'arriving' && seconds > 1 && haveStalled) {
         reservation.state = 'stalled';
-        this.#reservedBytes -= reservation.bytes;
+        arrival.share.overcommit(reservation.bytes);
       }
     }
-    this.#admitWaiting();
     if (this.#arrivals.size + this.#reservations.size > 0) return;
     this.#stopTicks?.();
     this.#stopTicks = undefined;
@@ -219,66 +214,18 @@ export class RequestMemory {
 
   /** Other requests excuse an admitted one only if they are admitted, too: otherwise a busy connection would keep it for ever. */
   #silentTicks(arrival: Arrival): number {
-    const account = this.#accountOf(arrival);
-    const others = this.#isAdmitted(arrival) ? account.admittedHeardAtTick : account.heardAtTick;
+    const { share } = arrival;
+    const others = this.#isAdmitted(arrival) ? share.admittedHeardAtTick : share.heardAtTick;
     return this.#ticks - Math.max(arrival.heardAtTick, others);
-  }
-
-  /** Admits one request of each connection in turn. */
-  #admitWaiting(): void {
-    if (this.#isAdmitting) return;
-    this.#isAdmitting = true;
-    for (const account of this.#waiting) {
-      const [arrival] = account.waiting;
-      const reservation = arrival && this.#reservations.get(arrival);
-      if (arrival === undefined || reservation === undefined) this.#waiting.delete(account);
-      else if (this.#fitsOwn(reservation, 0)) {
-        // Smaller requests behind this one would take all memory that becomes free, for ever.
-        if (!this.#fitsAll(reservation, 0)) break;
-        account.waiting.delete(arrival);
-        // The loop comes to this connection again, after all others.
-        this.#waiting.delete(account);
-        this.#waiting.add(account);
-        this.#admit(arrival, reservation);
-      }
-    }
-    this.#isAdmitting = false;
-  }
-
-  #fitsOwn({ account: { reservedBytes }, bytes }: Reservation, slack: number): boolean {
-    return reservedBytes === 0 || reservedBytes + bytes <= this.limit * connectionPart + slack;
-  }
-
-  #fitsAll({ bytes }: Reservation, slack: number): boolean {
-    const reserved = this.#reservedBytes;
-    return reserved === 0 || reserved + bytes <= this.limit * reservedPart + slack;
-  }
-
-  #admit(arrival: Arrival, reservation: Reservation): void {
-    reservation.state = 'arriving';
-    reservation.sinceTick = this.#ticks;
-    reservation.account.reservedBytes += reservation.bytes;
-    this.#reservedBytes += reservation.bytes;
-    arrival.heardAtTick = this.#ticks;
-    reservation.admit();
   }
 
   #isAdmitted(arrival: Arrival): boolean {
     return (this.#reservations.get(arrival)?.state ?? 'waiting') !== 'waiting';
   }
 
-  #accountOf({ connection }: Arrival): Account {
-    let account = this.#accounts.get(connection);
-    if (account === undefined) {
-      account = new Account();
-      this.#accounts.set(connection, account);
-    }
-    return account;
-  }
-
   #charge(arrival: Arrival, bytes: number): void {
     this.#bytes += bytes - arrival.heldBytes;
-    this.#accountOf(arrival).heldBytes += bytes - arrival.heldBytes;
+    arrival.share.heldBytes += bytes - arrival.heldBytes;
     arrival.heldBytes = bytes;
   }
 
@@ -302,11 +249,10 @@ export class RequestMemory {
   /** The arrivals of the connection that holds most, oldest first. */
   #ofGreatest(): readonly Arrival[] {
     const holding = [...this.#arrivals].filter(({ heldBytes }) => heldBytes > 0);
-    const accounts = holding.map((arrival) => this.#accountOf(arrival));
-    const greatest = accounts.reduce((most, each) =>
-      each.heldBytes > most.heldBytes ? each : most,
-    );
-    return holding.filter((_, index) => accounts[index] === greatest);
+    const greatest = holding
+      .map(({ share }) => share)
+      .reduce((most, each) => (each.heldBytes > most.heldBytes ? each : most));
+    return holding.filter(({ share }) => share === greatest);
   }
 
   #refuse(arrival: Arrival, error: KeychainError): void {

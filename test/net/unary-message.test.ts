@@ -1,4 +1,3 @@
-import type { Socket } from 'node:net';
 import fc from 'fast-check';
 import t from 'tap';
 import { messageBytesMax } from '../../src/base/limits.js';
@@ -9,6 +8,7 @@ import type { Http2Stream } from '../../src/net/http2/stream.js';
 import { Guard } from '../../src/rpc/guard.js';
 import { type Definition, unary } from '../../src/rpc/method.js';
 import { guardParts } from '../../tools/lab/base/listener.js';
+import { noSocket } from '../../tools/lab/http2/echo-service.js';
 
 function frame(message: Uint8Array): Buffer {
   const head = Buffer.alloc(5);
@@ -37,7 +37,7 @@ function called(chunks: readonly Buffer[]): { request?: Buffer; trailers?: strin
     allow: () => undefined,
     connection: { slots, sender: { headerBytesMax: Infinity } },
   };
-  const owner = serve(stream as unknown as Http2Stream, head, {} as Socket);
+  const owner = serve(stream as unknown as Http2Stream, head, noSocket);
   for (const chunk of chunks) {
     const read = Buffer.from(chunk);
     owner.data(read);

@@ -1,17 +1,22 @@
 import t from 'tap';
 import type { KeychainError } from '../../src/base/errors.js';
-import { type Arrival, RequestMemory, silentSecondsMax } from '../../src/rpc/request-memory.js';
+import {
+  type Arrival,
+  RequestMemory,
+  RequestShare,
+  silentSecondsMax,
+} from '../../src/rpc/request-memory.js';
 import { ManualClock } from '../support/manual-clock.js';
 
 /** A request on a connection; remembers why it was refused. */
 class FakeArrival implements Arrival {
-  readonly connection: object;
+  readonly share: RequestShare;
   heldBytes = 0;
   heardAtTick = 0;
   refusal: KeychainError | undefined;
 
-  constructor(connection: object) {
-    this.connection = connection;
+  constructor(share: RequestShare) {
+    this.share = share;
   }
 
   refuse(error: KeychainError): void {
@@ -19,12 +24,15 @@ class FakeArrival implements Arrival {
   }
 }
 
+const connect = ({ budget }: RequestMemory): RequestShare =>
+  new RequestShare(budget, () => undefined);
+
 t.test('the connection that holds most makes room, with its oldest requests', async (t) => {
   const arriving = new RequestMemory(new ManualClock(), 1_000);
-  const greedy = {};
+  const greedy = connect(arriving);
   const large = [1, 2, 3, 4].map(() => new FakeArrival(greedy));
-  const small = new FakeArrival({});
-  const last = new FakeArrival({});
+  const small = new FakeArrival(connect(arriving));
+  const last = new FakeArrival(connect(arriving));
   for (const arrival of [small, ...large, last]) arriving.begin(arrival);
   arriving.holds(small, 100);
   for (const arrival of large) arriving.holds(arrival, 200);
@@ -43,7 +51,11 @@ t.test('the connection that holds most makes room, with its oldest requests', as
 
 t.test('a request that makes no progress is refused, and one that is there is not', async (t) => {
   const arriving = new RequestMemory(new ManualClock());
-  const [early, whole, late] = [new FakeArrival({}), new FakeArrival({}), new FakeArrival({})];
+  const [early, whole, late] = [
+    new FakeArrival(connect(arriving)),
+    new FakeArrival(connect(arriving)),
+    new FakeArrival(connect(arriving)),
+  ];
   arriving.begin(early);
   arriving.begin(whole);
   arriving.end(whole);
@@ -66,7 +78,7 @@ class Requests {
   readonly memory = new RequestMemory(new ManualClock());
   readonly admitted: FakeArrival[] = [];
 
-  ask(connection: object, count = 1, bytes = mebibyte): readonly FakeArrival[] {
+  ask(connection: RequestShare, count = 1, bytes = mebibyte): readonly FakeArrival[] {
     return Array.from({ length: count }, () => {
       const arrival = new FakeArrival(connection);
       this.memory.begin(arrival);
@@ -79,7 +91,7 @@ class Requests {
 t.test('large requests wait for memory, in turns, and short ones pass', async (t) => {
   const requests = new Requests();
   const { memory, admitted } = requests;
-  const [a, b, c, d] = [{}, {}, {}, {}];
+  const [a, b, c, d] = [connect(memory), connect(memory), connect(memory), connect(memory)];
   for (const connection of [a, b, c]) requests.ask(connection, 20);
   requests.ask(d);
   t.equal(admitted.length, 24);
@@ -96,7 +108,7 @@ t.test('large requests wait for memory, in turns, and short ones pass', async (t
 
 t.test('no timer ends requests that make progress, or that wait for this process', async (t) => {
   const requests = new Requests();
-  const all = requests.ask({}, 15);
+  const all = requests.ask(connect(requests.memory), 15);
   for (let second = 1; second < 100; second += 1) {
     // The client sends one request after the other.
     if (all[0] !== undefined) requests.memory.holds(all[0], second, 1);
@@ -114,8 +126,8 @@ t.test('no timer ends requests that make progress, or that wait for this process
 
 t.test('clients that reserve memory and hardly send keep nobody waiting', async (t) => {
   const requests = new Requests();
-  const idle = [{}, {}, {}].flatMap((connection) => requests.ask(connection, 8));
-  const [honest] = requests.ask({});
+  const idle = [1, 2, 3].flatMap(() => requests.ask(connect(requests.memory), 8));
+  const [honest] = requests.ask(connect(requests.memory));
   const send = (bytes: number): void => {
     for (const arrival of idle) requests.memory.holds(arrival, arrival.heldBytes + bytes, bytes);
     requests.memory.tick();

@@ -5,8 +5,7 @@ import { memoryBounds } from '../../src/base/memory-bounds.js';
 import { collect } from '../../src/cmd/v8/heap.js';
 import type { OperationResult } from '../../src/gen/keychaindb/v1/kv.js';
 import { askedOf } from '../../src/model/operations/lookup.js';
-import { PlainCall } from '../../src/rpc/call.js';
-import type { Peer } from '../../src/rpc/identity.js';
+import { type Connection, PlainCall } from '../../src/rpc/call.js';
 import { type Executor, executeWithin } from '../../src/rpc/operations.js';
 import {
   LacksMemory,
@@ -42,7 +41,7 @@ async function operate(
   ask: (valueBytesMax?: number) => Promise<OperationResult>,
   operation = getOf('k').operation,
 ): Promise<OperationResult> {
-  const call = new PlainCall('local', { peer: {} as Peer, budget });
+  const call = new PlainCall('local', {} as Connection);
   const node: Executor = { execute: ({ valueBytesMax }) => ask(valueBytesMax) };
   const asked = { ...getOf('k'), timeoutMs: 60_000, operation };
   const result = await executeWithin(budget, call, node, asked).catch((error) =>
@@ -92,7 +91,7 @@ t.test('a read that waits for memory keeps nothing of its refused response', asy
     bytesOf: ({ length }: Buffer) => length,
   };
   const values: WeakRef<Buffer>[] = [];
-  const call = new PlainCall('local', { peer: {} as Peer, budget: room });
+  const call = new PlainCall('local', {} as Connection);
   const answer = room.load(call, undefined, kind, async () => {
     const value = Buffer.alloc(megabyte);
     values.push(new WeakRef(value));
@@ -238,7 +237,7 @@ function loads(count: number, read: (memory: Reservation) => Promise<number>) {
   const { room } = readers(0).connect();
   const ends: (() => void)[] = [];
   const all = Array.from({ length: count }, async () => {
-    const call = new PlainCall('local', { peer: {} as Peer, budget: room });
+    const call = new PlainCall('local', {} as Connection);
     await room.load(call, call.leftMs, sized, read);
     ends.push(() => call.gone());
   });
@@ -300,7 +299,7 @@ t.test('a small read passes the sorts that wait, and a huge one counts in full',
 t.test('all attempts of a read and its waits share one timeout', async (t) => {
   const { clock, connect } = readers(0);
   const { room } = connect();
-  const call = new PlainCall('http', { peer: {} as Peer, budget: room }, {}, 1_000);
+  const call = new PlainCall('http', {} as Connection, {}, 1_000);
   const release = await room.reserve(call, 8 * megabyte, 1_000);
   await room.reserve(call, 8 * megabyte, 1_000);
   const seen: unknown[] = [];

@@ -102,7 +102,8 @@ function previousValuesFor(
   if (call.transport !== 'grpc') return undefined;
   return {
     begin: () => new EtcdCall(context, token, deadlineMsMax, call),
-    reserve: (bytes) => call.connection.budget.streams.reserve(call, bytes, deadlineMsMax),
+    reserve: (bytes) =>
+      call.connection.account.responses.streams.reserve(call, bytes, deadlineMsMax),
   };
 }
 
@@ -170,7 +171,7 @@ function unaryMethod(context: EtcdContext, translated: Translation): Counted {
     isWrite: false,
   };
   const respond = async (call: Call, request: unknown): Promise<EncodedMessage> => {
-    const { budget } = call.connection;
+    const { responses } = call.connection.account;
     if (waitingPaths.has(definition.path)) call.lasts();
     if (
       requiresLeader(call) &&
@@ -180,12 +181,12 @@ function unaryMethod(context: EtcdContext, translated: Translation): Counted {
       throw etcdError('noLeader');
     }
     if (onlyReads?.(request) === true) {
-      return await budget.load(call, call.leftMs, kind, (memory) =>
+      return await responses.load(call, call.leftMs, kind, (memory) =>
         run(EtcdCall.of(context, call, memory), request),
       );
     }
     const response = kind.encode(await run(EtcdCall.of(context, call), request));
-    budget.charge(call, response.heldBytes);
+    responses.charge(call, response.heldBytes);
     return response;
   };
   const succeeded = (response: EncodedMessage, startedAt: number): EncodedMessage => {

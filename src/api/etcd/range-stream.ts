@@ -88,7 +88,7 @@ export function acceptRange(
   const send = async (request: RangeRequest): Promise<void> => {
     let parts: ReturnType<typeof rangeStream> | undefined;
     for (let isLast = false; !isLast; ) {
-      const release = await origin.connection.budget.streams.reserve(
+      const release = await origin.connection.account.responses.streams.reserve(
         call,
         pageBytesMax,
         call.leftMs,

@@ -1,13 +1,12 @@
 import type { Socket } from 'node:net';
 import { KeychainError } from '../../base/errors.js';
 import { type StreamClosing, StreamOpened, StreamOpening } from '../../gen/keychaindb/v1/stream.js';
-import { type Call, PlainCall } from '../../rpc/call.js';
+import { type Call, type Connection, PlainCall } from '../../rpc/call.js';
 import { isProxy } from '../../rpc/certified-user.js';
 import { type Guard, shuttingDown } from '../../rpc/guard.js';
 import { headersOf } from '../../rpc/handshake.js';
-import type { Peer } from '../../rpc/identity.js';
 import { EncodedMessage, type StreamMethod } from '../../rpc/method.js';
-import type { Arrival } from '../../rpc/request-memory.js';
+import type { Arrival, RequestShare } from '../../rpc/request-memory.js';
 import { ruleFor } from '../../rpc/rules.js';
 import { type MessageStream, StreamChannel } from '../../rpc/streams/stream-channel.js';
 import { OpenConnections } from '../socket/sockets.js';
@@ -48,7 +47,8 @@ export class FramedServer {
 /** One accepted connection, with its stream. */
 class Accepted implements FrameHandler, Arrival {
   readonly connection: FrameConnection;
-  readonly #peer: Peer;
+  readonly share: RequestShare;
+  readonly #caller: Connection;
   readonly #guard: Guard;
   readonly #channel = new StreamChannel<unknown, unknown>();
   #stream: FramedStream<unknown, unknown> | undefined;
@@ -56,9 +56,11 @@ class Accepted implements FrameHandler, Arrival {
   heardAtTick = 0;
 
   constructor(socket: Socket, guard: Guard) {
-    this.#peer = peerOf(socket);
+    this.#caller = guard.connect(peerOf(socket), (error) => this.refuse(error));
+    this.share = this.#caller.account.requests;
     this.#guard = guard;
     this.connection = new FrameConnection(socket, this);
+    this.connection.socket.once('close', () => this.#caller.account.close());
   }
 
   frame(frame: Frame): void {
@@ -94,8 +96,7 @@ class Accepted implements FrameHandler, Arrival {
     }
     const { method: path, process } = opening;
     const guard = this.#guard;
-    const connection = guard.connect(this.#peer, (error) => this.refuse(error));
-    const call = new PlainCall('frames', connection, headersOf(saidIn(process)));
+    const call = new PlainCall('frames', this.#caller, headersOf(saidIn(process)));
     this.connection.socket.once('close', () => call.gone());
     const method = guard.find(path);
     const refusal = guard.admit(call, path, ruleFor(path));
@@ -106,14 +107,15 @@ class Accepted implements FrameHandler, Arrival {
 
   #serve(method: StreamMethod, call: Call): void {
     const { handshake, access } = this.#guard.options;
+    const { peer } = this.#caller;
     const { path, responsePieces, responseSerialize, requestDeserialize } = method.definition;
     const encode = (message: unknown): Uint8Array | readonly Uint8Array[] =>
       responsePieces?.(message) ?? responseSerialize(message);
     const process = introductionOf(handshake.said);
     this.connection.send(frameKind.opened, StreamOpened.encode({ process }).finish());
-    const decode = access?.fromCaller(this.#peer, path, requestDeserialize) ?? requestDeserialize;
+    const decode = access?.fromCaller(peer, path, requestDeserialize) ?? requestDeserialize;
     const stream = new FramedStream<unknown, unknown>(this.connection, { encode, decode });
-    this.#channel.isOfProxy = isProxy(this.#peer);
+    this.#channel.isOfProxy = isProxy(peer);
     try {
       const handler = this.#guard.open(method, call, this.#channel);
       this.#stream = stream;

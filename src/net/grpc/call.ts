@@ -208,7 +208,7 @@ export class GrpcCall extends Call {
             this.stream.send(part.subarray(at, at + pieceBytes), taken);
           });
           stall.refresh();
-          this.connection.budget.fetched();
+          this.connection.account.responses.fetched();
         }
       }
     } finally {

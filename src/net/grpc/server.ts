@@ -7,7 +7,7 @@ import { messageBytesMax } from '../../base/limits.js';
 import type { Connection } from '../../rpc/call.js';
 import type { Guard } from '../../rpc/guard.js';
 import { type Method, StatusError, type StreamMethod, type UnaryMethod } from '../../rpc/method.js';
-import type { Arrival } from '../../rpc/request-memory.js';
+import type { Arrival, RequestShare } from '../../rpc/request-memory.js';
 import { isOfEtcd } from '../../rpc/rules.js';
 import { StreamChannel } from '../../rpc/streams/stream-channel.js';
 import { encodedHeaders } from '../hpack/header-encoder.js';
@@ -49,6 +49,8 @@ export function serveGrpc(guard: Guard, other: OpenOther = refuseOther): OpenStr
         http2.end(errorCode.enhanceYourCalm, message),
       );
       connections.set(socket, connection);
+      const { account } = connection;
+      socket.once('close', () => account.close());
     }
     if (!isGrpc(headerOf(head, 'content-type'))) return other(stream, head, socket, connection);
     const call = new GrpcCall(stream, head, connection);
@@ -74,6 +76,7 @@ class Requests implements Arrival, StreamOwner {
   #request: unknown;
   #requestBytes = 0;
   #isRunning = false;
+  readonly share: RequestShare;
   heldBytes = 0;
   heardAtTick = 0;
 
@@ -81,15 +84,12 @@ class Requests implements Arrival, StreamOwner {
     this.#guard = guard;
     this.#method = method;
     this.#call = call;
+    this.share = call.connection.account.requests;
     this.#bytesMax = (method.kind === 'unary' && method.limit?.bytesMax) || messageBytesMax;
     if (method.kind === 'stream') call.errorOf = method.errorOf;
     if (method.kind === 'stream' && method.definition.requestStream) {
       this.#channel = openChannel(guard, method, call);
     } else guard.options.memory.requests.begin(this);
-  }
-
-  get connection(): object {
-    return this.#call.connection;
   }
 
   data(part: Buffer): void {

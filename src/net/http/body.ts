@@ -58,7 +58,8 @@ function readBody(
       gathered.clear();
       reject(error);
     };
-    const arrival: Arrival = { connection: message.socket, heldBytes: 0, heardAtTick: 0, refuse };
+    const share = call.connection.account.requests;
+    const arrival: Arrival = { share, heldBytes: 0, heardAtTick: 0, refuse };
     requests.begin(arrival);
     call.whenGone(() => requests.end(arrival));
     message.on('data', (chunk: Buffer) => {

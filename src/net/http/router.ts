@@ -61,7 +61,7 @@ export class Router {
 
   readonly take = (socket: Socket): void => {
     const connection = this.#guard.connect(peerOf(socket), () => socket.destroy());
-    socket.once('close', () => connection.budget.close());
+    socket.once('close', () => connection.account.close());
     this.#served.keep(socket, { connection, requests: new Pipeline(socket) });
     this.#server.emit('connection', socket);
   };

@@ -25,9 +25,9 @@ import { type HealthCheck, healthRoutes, isServerReady } from '../../net/http/he
 import { bindRoutes } from '../../net/http/route.js';
 import { relayMethod } from '../../proxy/relay.js';
 import type { ProxyHandle } from '../../proxy/runtime.js';
+import { Account } from '../../rpc/account.js';
 import { type Method, unary } from '../../rpc/method.js';
 import { LocalNetwork } from '../../rpc/network.js';
-import { ResponseBudget } from '../../rpc/response-budget.js';
 import type { Metrics } from '../../telemetry/metrics.js';
 import { type TelemetryServiceOptions, telemetryMethods } from '../../telemetry/service.js';
 import {
@@ -75,8 +75,8 @@ export async function startServer(
 ): Promise<RunningServer> {
   const { clock, memory } = given;
   const peer = { address: '', hasTls: false };
-  const budget = new ResponseBudget(memory.responses, () => undefined);
-  const network = new LocalNetwork(given.network, clock, { peer, budget });
+  const account = new Account(memory, () => undefined);
+  const network = new LocalNetwork(given.network, clock, { peer, account });
   const { handshake, life$, telemetry } = given;
   logLife(life$, config.id, telemetry.log);
   handshake.cluster.whenMet((peer, isNew) => {

@@ -13,7 +13,7 @@ import { KeyValue } from '../../../src/gen/mvccpb/kv.js';
 import { operationLimitsDefault } from '../../../src/model/operations/limits.js';
 import type { HttpCall, HttpReply } from '../../../src/net/http/route.js';
 import { EncodedMessage } from '../../../src/rpc/method.js';
-import { RequestMemory } from '../../../src/rpc/request-memory.js';
+import { RequestMemory, RequestShare } from '../../../src/rpc/request-memory.js';
 import { ManualClock } from '../../support/manual-clock.js';
 
 const noKeys = RangeResponse.decode(Buffer.of());
@@ -50,6 +50,11 @@ t.test('a transaction in parts gives the same JSON as in one piece', async (t) =
 
 t.test('the budget learns of each part of a list that an HTTP client takes', async (t) => {
   let fetched = 0;
+  const requests = new RequestMemory(new ManualClock());
+  const account = {
+    requests: new RequestShare(requests.budget, () => undefined),
+    responses: { fetched: () => (fetched += 1) },
+  };
   const page = RangeResponse.encode({ ...noKeys, kvs: [keyValue(1 << 20)] }).finish();
   const call = {
     message: Object.assign(Readable.from([Buffer.from('{}')]), {
@@ -58,9 +63,9 @@ t.test('the budget learns of each part of a list that an HTTP client takes', asy
       complete: true,
     }),
     whenGone: () => undefined,
-    connection: { budget: { fetched: () => (fetched += 1) } },
+    connection: { account },
     guard: {
-      options: { memory: { requests: new RequestMemory(new ManualClock()) } },
+      options: { memory: { requests } },
       find: () => ({ kind: 'unary', definition: KVService.range, rule: { isForClients: true } }),
       run: () => new EncodedMessage(2 * page.length, Readable.from([page, page])),
     },

@@ -80,7 +80,7 @@ t.test('streams wait for memory, and a stalled one loses it', async (t) => {
   const ends: boolean[] = [];
   for (let i = 0; i < 68; i += 1) {
     const channel = new StreamChannel<RangeStreamResponse, RangeRequest>();
-    const origin = new PlainCall('grpc', { budget } as Connection);
+    const origin = new PlainCall('grpc', { account: { responses: budget } } as Connection);
     origin.whenGone(() => {
       ends.push(false);
       channel.ended('reset');

@@ -42,4 +42,4 @@ export function echoCalls(later: (answer: () => void) => void): OpenStream {
 }
 
 /** For connections without a socket. */
-export const noSocket = {} as Socket;
+export const noSocket = { once: () => undefined } as unknown as Socket;

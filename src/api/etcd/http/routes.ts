@@ -93,7 +93,7 @@ async function answer(
 async function* fetchedBy<Part>(call: HttpCall, parts: AsyncIterable<Part>): AsyncIterable<Part> {
   for await (const part of parts) {
     yield part;
-    call.connection.budget.fetched();
+    call.connection.account.responses.fetched();
   }
 }
 

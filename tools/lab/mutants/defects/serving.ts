@@ -379,8 +379,8 @@ export const serving: readonly Mutant[] = [
     'every large request is admitted at once',
     'bounded memory',
     'rpc/request-memory.ts',
-    'reservedBytes === 0 || reservedBytes',
-    'reservedBytes >= 0 || reservedBytes',
+    'shareBytes: limit * connectionPart',
+    'shareBytes: Infinity',
   ),
   one(
     'a client that hardly sends keeps its reservation',

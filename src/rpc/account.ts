@@ -1,0 +1,27 @@
+import type { Disconnect } from './budget.js';
+import { type RequestMemory, RequestShare } from './request-memory.js';
+import { ResponseBudget, type ResponseMemory } from './response-budget.js';
+
+/** The memory of a process for calls. All of its addresses share it. */
+export interface CallMemory {
+  readonly requests: RequestMemory;
+  readonly responses: ResponseMemory;
+}
+
+/** All that one connection uses of a server. */
+export class Account {
+  readonly requests: RequestShare;
+  readonly responses: ResponseBudget;
+
+  /** @param disconnect ends the connection, if it holds memory and fetches nothing */
+  constructor(memory: CallMemory, disconnect: Disconnect) {
+    this.requests = new RequestShare(memory.requests.budget, disconnect);
+    this.responses = new ResponseBudget(memory.responses, disconnect);
+  }
+
+  /** The transport calls this when the connection is gone. */
+  close(): void {
+    this.requests.close();
+    this.responses.close();
+  }
+}
