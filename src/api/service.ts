@@ -24,7 +24,7 @@ import type { ProxyWatches } from '../proxy/watches.js';
 import { type Definition, type Method, stream, unary } from '../rpc/method.js';
 import { OperationStream, proxyPolicy } from '../rpc/operation-stream.js';
 import { type Edge, executeWithin, operationMethods } from '../rpc/operations.js';
-import type { ResponseBudget } from '../rpc/response-budget.js';
+import type { ResponseShare } from '../rpc/response-budget.js';
 import type { ClusterVerbs } from '../rpc/retry/cluster-verbs.js';
 import type { Channel, ChannelHandler } from '../rpc/streams/channel.js';
 import { errorResult } from '../rpc/streams/operation-error.js';
@@ -82,7 +82,7 @@ function batchDecoder<Batch>(
 export function acceptSession(
   proxy: ProxyHandle,
   clock: Clock,
-  budget: ResponseBudget,
+  budget: ResponseShare,
   channel: Channel<SessionResponse>,
   edge?: Edge,
 ): OperationStream {

@@ -1,6 +1,6 @@
 import type { Disconnect } from './budget.js';
 import { type RequestMemory, RequestShare } from './request-memory.js';
-import { ResponseBudget, type ResponseMemory } from './response-budget.js';
+import { type ResponseMemory, ResponseShare } from './response-budget.js';
 
 /** The memory of a process for calls. All of its addresses share it. */
 export interface CallMemory {
@@ -11,12 +11,12 @@ export interface CallMemory {
 /** All that one connection uses of a server. */
 export class Account {
   readonly requests: RequestShare;
-  readonly responses: ResponseBudget;
+  readonly responses: ResponseShare;
 
   /** @param disconnect ends the connection, if it holds memory and fetches nothing */
   constructor(memory: CallMemory, disconnect: Disconnect) {
     this.requests = new RequestShare(memory.requests.budget, disconnect);
-    this.responses = new ResponseBudget(memory.responses, disconnect);
+    this.responses = new ResponseShare(memory.responses, disconnect);
   }
 
   /** The transport calls this when the connection is gone. */

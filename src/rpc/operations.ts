@@ -20,8 +20,8 @@ import { type Call, callerWaits } from './call.js';
 import { type Definition, type Method, unary } from './method.js';
 import {
   LacksMemory,
-  type ResponseBudget,
   type ResponseKind,
+  type ResponseShare,
   smallBytes,
   type Waiter,
 } from './response-budget.js';
@@ -84,7 +84,7 @@ const writeResult = { ...readResult, isWrite: true };
 
 /** Runs an operation that may return large values. Its result counts in the budget until the caller is gone. */
 export function executeWithin(
-  budget: ResponseBudget,
+  budget: ResponseShare,
   caller: Waiter & Pick<Call, 'isGone'>,
   executor: Executor,
   asked: Operation,

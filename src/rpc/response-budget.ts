@@ -1,8 +1,9 @@
-import { type Cancel, type Clock, every } from '../base/clock.js';
+import type { Cancel, Clock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { deadlineMsMax } from '../base/limits.js';
 import { memoryBounds } from '../base/memory-bounds.js';
 import { pageBytesMax } from '../model/operations/limits.js';
+import { Budget, type Claim, type Disconnect, Share } from './budget.js';
 
 /*
  * The memory for large responses, of a process and of each connection. Nobody knows the size of a response before the read, so a read
@@ -26,113 +27,60 @@ const reservedBytesMax = 12 << 20;
 const passingBytesMax = 256 << 10;
 /** Seconds in which a connection may fetch nothing while others wait for the memory that it holds. */
 const idleSecondsMax = 10;
+/** Milliseconds for which a read that does not fit the process blocks other large ones. Clients that fetch at once free the memory sooner. */
+const blockingMsMax = 500;
 /** Milliseconds in which a client must take the next part of a long answer. */
 export const stallMsMax = 60_000;
 
 /** What all connections of a process share. */
-export class ResponseMemory {
+export class ResponseMemory extends Budget {
   readonly clock: Clock;
-  /** Reads that are under way, and the bytes of those with a known size. Budgets change both. */
+  /** Reads that are under way, and the bytes of those with a known size. Shares change both. */
   reads = 0;
   askedBytes = 0;
-  /** Connections with reads that wait for memory, in the order of their turns. */
-  readonly #waiting = new Set<ResponseBudget>();
-  readonly #holders = new Set<ResponseBudget>();
-  readonly #limits: { readonly heldBytesMax: number; readonly askedBytesMax: number };
-  #heldBytes = 0;
-  #stopTicks: Cancel | undefined;
+  readonly #askedBytesMax: number;
 
   constructor(clock: Clock, limits = { heldBytesMax: responses.all, askedBytesMax }) {
+    super({
+      limitBytes: limits.heldBytesMax,
+      shareBytes: responses.each,
+      passingBytes: passingBytesMax,
+      mayGrant: (bytes) => this.askedBytes === 0 || this.askedBytes + bytes <= this.#askedBytesMax,
+      stalls: {
+        clock,
+        blockingMsMax,
+        idleSecondsMax,
+        reclaim: (stalled) => this.#reclaim(stalled),
+      },
+    });
     this.clock = clock;
-    this.#limits = limits;
-  }
-
-  /** Bytes of answers that are not fetched yet, or that reads have asked for. */
-  get bytes(): number {
-    return this.#heldBytes;
-  }
-
-  get limit(): number {
-    return this.#limits.heldBytesMax;
+    this.#askedBytesMax = limits.askedBytesMax;
   }
 
   /** Are too many reads under way for each of them to bring a large value? */
   get isBusy(): boolean {
-    return this.reads * (1 << 20) + this.askedBytes > this.#limits.askedBytesMax;
+    return this.reads * (1 << 20) + this.askedBytes > this.#askedBytesMax;
   }
 
   /** Bytes up to which a read gets the value at once, and not only its size; undefined: any size. */
   get valueBytesMax(): number | undefined {
     if (!this.isBusy) return undefined;
-    const free = Math.max(0, this.#limits.askedBytesMax - this.askedBytes);
+    const free = Math.max(0, this.#askedBytesMax - this.askedBytes);
     return Math.max(smallBytes, Math.floor(free / (this.reads + 1)));
-  }
-
-  /** May one more value be asked for? */
-  mayAsk(bytes: number): boolean {
-    return this.askedBytes === 0 || this.askedBytes + bytes <= this.#limits.askedBytesMax;
   }
 
   /** Values that were asked for have come. */
   arrived(bytes: number): void {
     if (bytes === 0) return;
     this.askedBytes -= bytes;
-    this.next();
+    this.grantWaiting();
   }
 
-  fits(bytes: number): boolean {
-    return this.#heldBytes === 0 || this.#heldBytes + bytes <= this.limit;
+  /** Ends the connections that fetch nothing, unless the largest read would fit beside them. */
+  #reclaim(stalled: readonly Share[]): void {
+    if (this.bytes + reservedBytesMax <= this.limit) return;
+    for (const share of stalled) share.disconnect(notFetched(share.bytes));
   }
-
-  /** @param bytes held from now on; negative: free again */
-  hold(budget: ResponseBudget, bytes: number): void {
-    this.#heldBytes += bytes;
-    if (budget.bytes > 0) this.#holders.add(budget);
-    else this.#holders.delete(budget);
-  }
-
-  wait(budget: ResponseBudget): void {
-    this.#waiting.add(budget);
-    this.#stopTicks ??= every(this.clock, 1_000, () => this.tick());
-    this.next();
-  }
-
-  /** Lets waiting reads go on while there is memory: one of each connection in turn. */
-  next(): void {
-    let isAny = true;
-    while (isAny) {
-      isAny = false;
-      for (const budget of [...this.#waiting]) {
-        if (budget.isIdle) this.#waiting.delete(budget);
-        else if (budget.letIn()) {
-          isAny = true;
-          // Its next read comes after those of all others.
-          this.#waiting.delete(budget);
-          this.#waiting.add(budget);
-        } else if (budget.waitsForOthers) {
-          // Smaller reads behind this one would take all memory that becomes free, for ever.
-          return;
-        }
-      }
-    }
-  }
-
-  /** Ends connections that fetch nothing while others wait. Called every second: seconds in which the process stood still don't count. */
-  tick(): void {
-    if (this.#waiting.size === 0) {
-      this.#stopTicks?.();
-      this.#stopTicks = undefined;
-      return;
-    }
-    const isFull = this.#heldBytes + reservedBytesMax > this.limit;
-    for (const budget of [...this.#holders]) if (budget.isStuck() && isFull) budget.cut();
-  }
-}
-
-interface Waiting {
-  readonly bytes: number;
-  /** False: its time is over. */
-  readonly go: (isGranted: boolean) => void;
 }
 
 /** The part of a call that the budget needs. */
@@ -160,7 +108,7 @@ export class Reservation {
   /** A node answers with only the size of larger values; then the read throws LacksMemory. Undefined: any size. */
   valueBytesMax: number | undefined;
   bytes: number;
-  readonly #budget: ResponseBudget;
+  readonly #share: ResponseShare;
   readonly #memory: ResponseMemory;
   readonly #smallBytes: number;
   readonly #hasWaited: boolean;
@@ -169,13 +117,13 @@ export class Reservation {
 
   /** @param reserved bytes that the attempt has waited for */
   constructor(
-    budget: ResponseBudget,
+    share: ResponseShare,
     memory: ResponseMemory,
     smallBytes: number,
     leftMs?: number,
     reserved?: number,
   ) {
-    this.#budget = budget;
+    this.#share = share;
     this.#memory = memory;
     this.#smallBytes = smallBytes;
     this.#hasWaited = reserved !== undefined;
@@ -196,12 +144,11 @@ export class Reservation {
     this.#memory.arrived(this.#askedBytes);
     this.#askedBytes = 0;
     // A client has nothing to fetch while its read goes on.
-    if (this.bytes > 0) this.#budget.fetched();
+    if (this.bytes > 0) this.#share.fetched();
     const bytes = Math.min(wanted, reservedBytesMax);
     // Each further attempt reserves at least twice as much, so a read of growing data ends, too.
     if (bytes <= 2 * this.bytes + this.#smallBytes) return;
-    const hasTurn = this.#budget.isIdle || this.#hasWaited || bytes <= passingBytesMax;
-    if (!hasTurn || !this.#budget.tryHold(bytes - this.bytes)) throw new LacksMemory(bytes);
+    if (!this.#share.tryTake(bytes - this.bytes, this.#hasWaited)) throw new LacksMemory(bytes);
     this.bytes = bytes;
     if (bytes >= pageBytesMax) this.valueBytesMax = undefined;
   }
@@ -225,49 +172,29 @@ export class LacksMemory extends Error {
   }
 }
 
-/** The answers of one connection. */
-export class ResponseBudget {
+/** The responses of one connection. */
+export class ResponseShare extends Share {
   readonly #memory: ResponseMemory;
-  readonly #end: (error: KeychainError) => void;
-  readonly #waiting = new Set<Waiting>();
-  readonly #bytesMax: number;
-  #streams: ResponseBudget | undefined;
-  #bytes = 0;
-  #idleSeconds = 0;
-  #isOver = false;
+  #streams: ResponseShare | undefined;
   /** Under way. */
   #reads = 0;
   /** Of the last value; 0: it was small. */
   #lastBytes = 0;
 
-  /** @param end ends the connection */
-  constructor(
-    memory: ResponseMemory,
-    end: (error: KeychainError) => void,
-    bytesMax = responses.each,
-  ) {
-    this.#bytesMax = bytesMax;
+  constructor(memory: ResponseMemory, disconnect: Disconnect, bytesMax?: number) {
+    super(memory, disconnect, bytesMax);
     this.#memory = memory;
-    this.#end = end;
   }
 
-  get bytes(): number {
-    return this.#bytes;
-  }
-
-  /** A budget of their own for streams of pages: a client may pause them while it waits for another answer. */
-  get streams(): Pick<ResponseBudget, 'reserve'> {
-    this.#streams ??= new ResponseBudget(this.#memory, this.#end, streamedPages.each);
+  /** A share of their own for streams of pages: a client may pause them while it waits for another answer. */
+  get streams(): Pick<ResponseShare, 'reserve'> {
+    this.#streams ??= new ResponseShare(this.#memory, this.disconnect, streamedPages.each);
     return this.#streams;
-  }
-
-  get isIdle(): boolean {
-    return this.#waiting.size === 0;
   }
 
   /** The client has fetched a part of a response. */
   fetched(): void {
-    this.#idleSeconds = 0;
+    this.idleSeconds = 0;
   }
 
   /**
@@ -296,7 +223,7 @@ export class ResponseBudget {
           this.#count(call, kind, reservation, found),
         );
       } catch (thrown) {
-        this.#release(reservation.bytes);
+        this.release(reservation.bytes);
         if (!(thrown instanceof LacksMemory)) throw thrown;
         lacking = thrown.bytes;
       } finally {
@@ -330,8 +257,8 @@ export class ResponseBudget {
    */
   #predicted({ isPredictable, isWrite }: ResponseKind<never, unknown>): number | undefined {
     const bytes = this.#lastBytes;
-    if (isWrite && !(this.isIdle && this.#fits(bytes))) return bytes;
-    const isSerial = isPredictable && bytes > 0 && this.#reads === 0 && this.isIdle;
+    if (isWrite && (this.isWaiting || !this.fits(bytes))) return bytes;
+    const isSerial = isPredictable && bytes > 0 && this.#reads === 0 && !this.isWaiting;
     return isSerial && this.#memory.isBusy ? bytes : undefined;
   }
 
@@ -339,14 +266,7 @@ export class ResponseBudget {
   async reserve(call: Waiter, bytes: number, timeoutMs: number | undefined): Promise<Cancel> {
     await this.#wait(call, bytes, timeoutMs);
     this.#memory.arrived(bytes);
-    return () => this.#release(bytes);
-  }
-
-  /** Holds these bytes if they fit now. */
-  tryHold(bytes: number): boolean {
-    const fits = this.#fits(bytes);
-    if (fits) this.#hold(bytes);
-    return fits;
+    return () => this.release(bytes);
   }
 
   /** Counts a response that can't be made again, until the call is gone. Throws if the overdraft is used up. */
@@ -357,7 +277,7 @@ export class ResponseBudget {
   }
 
   #checkOverdraft(bytes: number): void {
-    const isOver = this.#bytes > 0 && this.#bytes + bytes > responses.each + overdraft.each;
+    const isOver = this.bytes > 0 && this.bytes + bytes > responses.each + overdraft.each;
     if (isOver || this.#memory.bytes + bytes > this.#memory.limit + overdraft.all) {
       const message = 'the call has run, and its response finds no memory';
       throw new KeychainError('OUTCOME_UNKNOWN', message);
@@ -365,93 +285,50 @@ export class ResponseBudget {
   }
 
   #holdUntilGone(call: Waiter, bytes: number, reserved: number): void {
-    if (bytes > 0) this.#hold(bytes);
-    if (bytes + reserved > 0) call.whenGone(() => this.#release(bytes + reserved));
-  }
-
-  #release(bytes: number): void {
-    if (bytes === 0) return;
-    this.fetched();
-    this.#hold(-bytes);
-    this.#memory.next();
+    if (bytes > 0) this.take(bytes);
+    if (bytes + reserved > 0) call.whenGone(() => this.release(bytes + reserved));
   }
 
   #wait(call: Waiter, bytes: number, leftMs = deadlineMsMax): Promise<void> {
     const { clock } = this.#memory;
     return new Promise((resolve, reject) => {
       let forget: Cancel | undefined;
-      const waiting: Waiting = {
+      const claim: Claim = {
         bytes,
-        go: (isGranted) => {
+        settle: (isGranted) => {
           cancel();
           forget?.();
-          this.#waiting.delete(waiting);
-          if (isGranted) resolve();
-          else reject(unfetched());
+          if (isGranted) {
+            this.#memory.askedBytes += bytes;
+            resolve();
+          } else {
+            this.withdraw(claim);
+            reject(unfetched());
+          }
         },
       };
-      const cancel = clock.after(Math.max(0, leftMs), () => waiting.go(false));
-      this.#waiting.add(waiting);
-      forget = call.whenGone(() => waiting.go(false));
-      this.#memory.wait(this);
+      const cancel = clock.after(Math.max(0, leftMs), () => claim.settle(false));
+      let isGone = false;
+      forget = call.whenGone(() => {
+        isGone = true;
+        claim.settle(false);
+      });
+      if (!isGone) this.wait(claim);
     });
   }
 
-  /** The connection is gone, and with it all that it held. */
-  close(): void {
+  override close(): void {
     this.#streams?.close();
-    this.#hold(-this.#bytes);
-    this.#isOver = true;
-    for (const waiting of [...this.#waiting]) waiting.go(false);
-    this.#memory.next();
+    super.close();
   }
+}
 
-  /** The first waiting read fits this connection, but waits until fewer values are under way in the process. */
-  get waitsForOthers(): boolean {
-    for (const { bytes } of this.#waiting) return this.#fits(bytes) && !this.#memory.mayAsk(bytes);
-    return false;
-  }
-
-  /** Lets the first of its reads go on. False: there is no memory for it. */
-  letIn(): boolean {
-    for (const waiting of this.#waiting) {
-      if (!this.#fits(waiting.bytes) || !this.#memory.mayAsk(waiting.bytes)) return false;
-      this.#hold(waiting.bytes);
-      this.#memory.askedBytes += waiting.bytes;
-      waiting.go(true);
-      return true;
-    }
-    return false;
-  }
-
-  /** Called every second: counts the seconds without a fetch. */
-  isStuck(): boolean {
-    this.#idleSeconds += 1;
-    return this.#idleSeconds > idleSecondsMax;
-  }
-
-  cut(): void {
-    this.#end(
-      new KeychainError(
-        'OVERLOADED',
-        `${this.#bytes} bytes of answers were not fetched within ${idleSecondsMax} s while others waited for their memory`,
-        { actual: String(this.#bytes) },
-      ),
-    );
-  }
-
-  /** A connection that holds nothing may take one value above its limit. */
-  #fits(bytes: number): boolean {
-    const isFree = this.#bytes === 0 || this.#bytes + bytes <= this.#bytesMax;
-    return isFree && this.#memory.fits(bytes);
-  }
-
-  #hold(bytes: number): void {
-    if (this.#isOver) return;
-    if (this.#bytes === 0) this.#idleSeconds = 0;
-    this.#bytes += bytes;
-    this.#memory.hold(this, bytes);
-  }
+function notFetched(bytes: number): KeychainError {
+  return new KeychainError(
+    'OVERLOADED',
+    `${bytes} bytes of answers were not fetched within ${idleSecondsMax} s while others waited for their memory`,
+    { actual: String(bytes) },
+  );
 }
 
 function unfetched(): KeychainError {

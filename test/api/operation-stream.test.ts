@@ -3,7 +3,7 @@ import { acceptSession } from '../../src/api/service.js';
 import { streamOperationsMax } from '../../src/base/limits.js';
 import type { OperationResult, SessionResponse } from '../../src/gen/keychaindb/v1/kv.js';
 import type { ProxyHandle } from '../../src/proxy/runtime.js';
-import { ResponseBudget, ResponseMemory } from '../../src/rpc/response-budget.js';
+import { ResponseMemory, ResponseShare } from '../../src/rpc/response-budget.js';
 import { FakeChannel } from '../support/fake-channel.js';
 import { ManualClock, settled } from '../support/manual-clock.js';
 import { getOf } from '../support/operations.js';
@@ -30,7 +30,7 @@ function session(valueBytes: number) {
     handler: acceptSession(
       proxy,
       clock,
-      new ResponseBudget(new ResponseMemory(clock), (error) => channel.close(error.message)),
+      new ResponseShare(new ResponseMemory(clock), (error) => channel.close(error.message)),
       channel,
     ),
     executed: () => count,

@@ -10,9 +10,9 @@ import { type Executor, executeWithin } from '../../src/rpc/operations.js';
 import {
   LacksMemory,
   type Reservation,
-  ResponseBudget,
   type ResponseKind,
   ResponseMemory,
+  ResponseShare,
 } from '../../src/rpc/response-budget.js';
 import { errorResult } from '../../src/rpc/streams/operation-error.js';
 import { ManualClock, settled } from '../support/manual-clock.js';
@@ -37,7 +37,7 @@ const calls = new WeakMap<OperationResult, PlainCall>();
 
 /** Runs an operation in a call of its own, which `fetched` ends. */
 async function operate(
-  budget: ResponseBudget,
+  budget: ResponseShare,
   ask: (valueBytesMax?: number) => Promise<OperationResult>,
   operation = getOf('k').operation,
 ): Promise<OperationResult> {
@@ -61,9 +61,9 @@ function readers(bytes: number) {
   const connect = () => {
     const cuts: KeychainError[] = [];
     const answers: OperationResult[] = [];
-    const room = new ResponseBudget(memory, (error) => {
+    const share = new ResponseShare(memory, (error) => {
       cuts.push(error);
-      room.close();
+      share.close();
     });
     const read = (): void => {
       const ask = async (valueBytesMax = Number.POSITIVE_INFINITY): Promise<OperationResult> => {
@@ -71,20 +71,20 @@ function readers(bytes: number) {
         sentBytes += bytes;
         return found(bytes);
       };
-      void operate(room, ask).then((answer) => answers.push(answer));
+      void operate(share, ask).then((answer) => answers.push(answer));
     };
     const fetch = (): void => {
       const answer = answers.shift();
       if (answer !== undefined) fetched(answer);
     };
-    return { room, read, fetch, answers, cuts };
+    return { share, read, fetch, answers, cuts };
   };
   return { clock, memory, connect, sentBytes: () => sentBytes };
 }
 
 t.test('a read that waits for memory keeps nothing of its refused response', async (t) => {
-  const { room } = readers(0).connect();
-  room.tryHold(memoryBounds.responses.each);
+  const { share } = readers(0).connect();
+  share.take(memoryBounds.responses.each);
   const kind = {
     ...sized,
     encode: (value: Buffer) => value,
@@ -92,7 +92,7 @@ t.test('a read that waits for memory keeps nothing of its refused response', asy
   };
   const values: WeakRef<Buffer>[] = [];
   const call = new PlainCall('local', {} as Connection);
-  const answer = room.load(call, undefined, kind, async () => {
+  const answer = share.load(call, undefined, kind, async () => {
     const value = Buffer.alloc(megabyte);
     values.push(new WeakRef(value));
     return value;
@@ -122,7 +122,7 @@ t.test('of many reads at once no more values are sent than there is room for', a
 });
 
 t.test('a range that finds no room is read again when an earlier call is gone', async (t) => {
-  const { room } = readers(0).connect();
+  const { share } = readers(0).connect();
   const ends: (() => void)[] = [];
   const call = {
     leftMs: 60_000,
@@ -133,20 +133,20 @@ t.test('a range that finds no room is read again when an earlier call is gone', 
   };
   let answered = 0;
   for (let i = 0; i < 2; i += 1) {
-    const loading = room.load(call, call.leftMs, sized, async () => memoryBounds.responses.each);
+    const loading = share.load(call, call.leftMs, sized, async () => memoryBounds.responses.each);
     void loading.then(() => (answered += 1));
   }
   await settled();
-  t.same([answered, room.bytes], [1, memoryBounds.responses.each]);
+  t.same([answered, share.bytes], [1, memoryBounds.responses.each]);
   for (const end of ends.splice(0)) end();
   await settled();
-  t.same([answered, room.bytes], [2, memoryBounds.responses.each]);
+  t.same([answered, share.bytes], [2, memoryBounds.responses.each]);
 });
 
 t.test(
   'a transaction runs once, after those before it have left room for its answer',
   async (t) => {
-    const room = new ResponseBudget(new ResponseMemory(new ManualClock()), () => undefined);
+    const share = new ResponseShare(new ResponseMemory(new ManualClock()), () => undefined);
     const answers: OperationResult[] = [];
     let asked = 0;
     const run = (): void => {
@@ -154,7 +154,7 @@ t.test(
         asked += 1;
         return found(memoryBounds.responses.each);
       };
-      void operate(room, ask, txn).then((answer) => answers.push(answer));
+      void operate(share, ask, txn).then((answer) => answers.push(answer));
     };
     for (let i = 0; i < 3; i += 1) {
       run();
@@ -183,20 +183,20 @@ t.test('connections that fetch nothing lose their memory to others', async (t) =
   await settled();
   t.equal(other.answers.length, 1);
   t.equal(idle.flatMap(({ cuts }) => cuts)[0]?.reason, 'OVERLOADED');
-  for (const { room } of [...idle, other]) room.close();
+  for (const { share } of [...idle, other]) share.close();
   t.equal(memory.bytes, 0);
   memory.tick();
 });
 
 t.test('a read that finds no room is answered in the time of its caller', async (t) => {
   const { connect, clock } = readers(megabyte);
-  const { read, answers, room } = connect();
+  const { read, answers, share } = connect();
   for (let i = 0; i < 17; i += 1) read();
   await clock.pass(59_999);
   t.equal(answers.length, 16);
   await clock.pass(1);
   t.match(answers[16]?.result, { $case: 'error', value: { reason: 'DEADLINE' } });
-  room.close();
+  share.close();
   await clock.pass(1_000);
   t.equal(clock.timers, 0);
 });
@@ -205,7 +205,7 @@ t.test('smaller values do not pass a large one for ever', async (t) => {
   const memory = new ResponseMemory(new ManualClock());
   const open: (() => void)[] = [];
   const connect = (bytes: number) => {
-    const room = new ResponseBudget(memory, () => undefined);
+    const share = new ResponseShare(memory, () => undefined);
     let answered = 0;
     const read = (): void => {
       const ask = async (most = Number.POSITIVE_INFINITY): Promise<OperationResult> => {
@@ -213,7 +213,7 @@ t.test('smaller values do not pass a large one for ever', async (t) => {
         await new Promise<void>((resolve) => open.push(resolve));
         return found(bytes);
       };
-      void operate(room, ask).then((result) => {
+      void operate(share, ask).then((result) => {
         answered += 1;
         fetched(result);
         if (bytes < megabyte) read();
@@ -234,78 +234,78 @@ t.test('smaller values do not pass a large one for ever', async (t) => {
 
 /** Starts reads on one connection. Each of `ends` fetches one response. */
 function loads(count: number, read: (memory: Reservation) => Promise<number>) {
-  const { room } = readers(0).connect();
+  const { share } = readers(0).connect();
   const ends: (() => void)[] = [];
   const all = Array.from({ length: count }, async () => {
     const call = new PlainCall('local', {} as Connection);
-    await room.load(call, call.leftMs, sized, read);
+    await share.load(call, call.leftMs, sized, read);
     ends.push(() => call.gone());
   });
-  return { room, ends, all: Promise.all(all) };
+  return { share, ends, all: Promise.all(all) };
 }
 
 t.test('of many ranges at once only those with memory get their values', async (t) => {
   let sentBytes = 0;
-  const { room, ends, all } = loads(300, async ({ valueBytesMax = Infinity }) => {
+  const { share, ends, all } = loads(300, async ({ valueBytesMax = Infinity }) => {
     if (megabyte > valueBytesMax) throw new LacksMemory(megabyte);
     sentBytes += megabyte;
     return megabyte;
   });
   await settled();
-  t.equal(room.bytes, memoryBounds.responses.each);
+  t.equal(share.bytes, memoryBounds.responses.each);
   t.ok(sentBytes <= 2 * memoryBounds.responses.each, 'the others were asked for their size only');
   for (; ends.length > 0; await settled()) ends.shift()?.();
   await all;
-  t.equal(room.bytes, 0);
+  t.equal(share.bytes, 0);
 });
 
 t.test('a sort begins only when its memory is reserved', async (t) => {
   let sorts = 0;
-  const { room, ends } = loads(3, async (memory) => {
+  const { share, ends } = loads(3, async (memory) => {
     memory.grow(12 * megabyte);
     sorts += 1;
     return megabyte;
   });
   for (const begun of [1, 2, 3]) {
     await settled();
-    t.same([sorts, room.bytes], [begun, 12 * megabyte]);
+    t.same([sorts, share.bytes], [begun, 12 * megabyte]);
     ends.shift()?.();
   }
-  t.equal(room.bytes, 0);
+  t.equal(share.bytes, 0);
 });
 
 t.test('a read that fails holds nothing, even if one of its operations ends later', async (t) => {
   let late: Reservation | undefined;
-  const { room, all } = loads(1, async (memory) => {
+  const { share, all } = loads(1, async (memory) => {
     memory.grow(megabyte);
     late = memory;
     throw new Error('compacted');
   });
   await t.rejects(all, /compacted/);
   late?.grow(8 * megabyte);
-  t.equal(room.bytes, 0);
+  t.equal(share.bytes, 0);
 });
 
 t.test('a small read passes the sorts that wait, and a huge one counts in full', async (t) => {
   const sizes = [12 * megabyte, 40 * megabyte, 20_000];
-  const { room, ends } = loads(3, async () => sizes.shift() ?? 40 * megabyte);
+  const { share, ends } = loads(3, async () => sizes.shift() ?? 40 * megabyte);
   await settled();
-  t.equal(room.bytes, 12 * megabyte + 20_000);
+  t.equal(share.bytes, 12 * megabyte + 20_000);
   ends.shift()?.();
   await settled();
-  t.equal(room.bytes, 40 * megabyte + 20_000, 'it does not wait for an idle connection');
+  t.equal(share.bytes, 40 * megabyte + 20_000, 'it does not wait for an idle connection');
 });
 
 t.test('all attempts of a read and its waits share one timeout', async (t) => {
   const { clock, connect } = readers(0);
-  const { room } = connect();
+  const { share } = connect();
   const call = new PlainCall('http', {} as Connection, {}, 1_000);
-  const release = await room.reserve(call, 8 * megabyte, 1_000);
-  await room.reserve(call, 8 * megabyte, 1_000);
+  const release = await share.reserve(call, 8 * megabyte, 1_000);
+  await share.reserve(call, 8 * megabyte, 1_000);
   const seen: unknown[] = [];
   const read = async ({ leftMs }: Reservation): Promise<number> =>
     seen.push(leftMs) === 1 ? megabyte : 12 * megabyte;
-  room.load(call, call.leftMs, sized, read).catch(({ reason }) => seen.push(reason));
+  share.load(call, call.leftMs, sized, read).catch(({ reason }) => seen.push(reason));
   await clock.pass(600);
   release();
   await clock.pass(400);

@@ -8,7 +8,7 @@ import type {
   RangeResponse,
 } from '../../../src/gen/keychaindb/v1/kv.js';
 import { type Connection, PlainCall } from '../../../src/rpc/call.js';
-import { ResponseBudget, ResponseMemory } from '../../../src/rpc/response-budget.js';
+import { ResponseMemory, ResponseShare } from '../../../src/rpc/response-budget.js';
 import { StreamChannel } from '../../../src/rpc/streams/stream-channel.js';
 import { ManualClock } from '../../support/manual-clock.js';
 
@@ -75,7 +75,7 @@ t.test('a stream has the order of the keys', async (t) => {
 t.test('streams wait for memory, and a stalled one loses it', async (t) => {
   const clock = new ManualClock();
   const memory = new ResponseMemory(clock);
-  const budget = new ResponseBudget(memory, () => undefined);
+  const budget = new ResponseShare(memory, () => undefined);
   const untaken: (() => void)[] = [];
   const ends: boolean[] = [];
   for (let i = 0; i < 68; i += 1) {

@@ -1,5 +1,6 @@
 import type { Clock } from '../../../src/base/clock.js';
-import { type ResponseBudget, ResponseMemory } from '../../../src/rpc/response-budget.js';
+import type { Share } from '../../../src/rpc/budget.js';
+import { ResponseMemory } from '../../../src/rpc/response-budget.js';
 import type { Coverage } from './coverage.js';
 
 /** A budget counts values above 4 KiB, and etcd's responses above 16 KiB. From 6 KiB on, version records are in pieces. */
@@ -16,18 +17,13 @@ export class TinyResponseMemory extends ResponseMemory {
   }
 
   /** A simulated client fetches a response at once, so the memory is kept for it here. */
-  override hold(budget: ResponseBudget, bytes: number): void {
-    if (bytes >= 0) super.hold(budget, bytes);
-    else {
-      this.clock.after(fetchMs, () => {
-        super.hold(budget, bytes);
-        this.next();
-      });
-    }
+  override count(share: Share, bytes: number): void {
+    if (bytes >= 0) super.count(share, bytes);
+    else this.clock.after(fetchMs, () => super.count(share, bytes));
   }
 
-  override wait(budget: ResponseBudget): void {
+  override enqueue(share: Share): void {
     this.#coverage.count('response waited for memory');
-    super.wait(budget);
+    super.enqueue(share);
   }
 }

@@ -302,7 +302,7 @@ export const serving: readonly Mutant[] = [
     'a range keeps its part of the budget for nobody',
     'bounded memory',
     'rpc/response-budget.ts',
-    'if (!hasTurn || !this.#budget.tryHold(bytes - this.bytes)) throw new LacksMemory(bytes);',
+    'if (!this.#share.tryTake(bytes - this.bytes, this.#hasWaited)) throw new LacksMemory(bytes);',
     '',
   ),
   one(
@@ -365,7 +365,7 @@ export const serving: readonly Mutant[] = [
     'a range that fails keeps its memory',
     'bounded memory',
     'rpc/response-budget.ts',
-    'this.#release(reservation.bytes);\n',
+    'this.release(reservation.bytes);\n',
     '\n',
   ),
   one(
