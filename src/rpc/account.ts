@@ -1,4 +1,4 @@
-import type { Disconnect } from './budget.js';
+import { type Budget, type Disconnect, Share } from './budget.js';
 import { type RequestMemory, RequestShare } from './request-memory.js';
 import { type ResponseMemory, ResponseShare } from './response-budget.js';
 
@@ -12,6 +12,7 @@ export interface CallMemory {
 export class Account {
   readonly requests: RequestShare;
   readonly responses: ResponseShare;
+  #sorts: Share | undefined;
 
   /** @param disconnect ends the connection, if it holds memory and fetches nothing */
   constructor(memory: CallMemory, disconnect: Disconnect) {
@@ -19,9 +20,16 @@ export class Account {
     this.responses = new ResponseShare(memory.responses, disconnect);
   }
 
+  /** Few connections ever sort, and only etcd's API has a budget for it. */
+  sortsIn(budget: Budget): Share {
+    this.#sorts ??= new Share(budget, this.responses.disconnect);
+    return this.#sorts;
+  }
+
   /** The transport calls this when the connection is gone. */
   close(): void {
     this.requests.close();
     this.responses.close();
+    this.#sorts?.close();
   }
 }

@@ -21,9 +21,10 @@ import { openLog } from '../../../src/log/open-log.js';
 import type { StateRead } from '../../../src/model/operations/operation.js';
 import { range as rangeOperation } from '../../../src/model/operations/range.js';
 import type { StateView } from '../../../src/model/operations/state-read.js';
-import { type Connection, PlainCall } from '../../../src/rpc/call.js';
+import { PlainCall } from '../../../src/rpc/call.js';
 import type { Reservation } from '../../../src/rpc/response-budget.js';
 import { MemoryEngine } from '../../../tools/lab/base/memory-engine.js';
+import { newConnection } from '../../support/connections.js';
 import { ManualClock } from '../../support/manual-clock.js';
 
 /* Lists that select more keys than a call may keep. */
@@ -82,7 +83,7 @@ function ask(
   });
   const clock = new ManualClock();
   const context = { handler: { execute }, clock, sorts, memberId: '1', view: () => undefined };
-  const origin = new PlainCall('grpc', {} as Connection);
+  const origin = new PlainCall('grpc', newConnection());
   const memory = onlyReads ? ({ grow: () => undefined } as unknown as Reservation) : undefined;
   const call = EtcdCall.of(context as unknown as EtcdContext, origin, memory);
   const all = { key: Buffer.from('0'), rangeEnd: Buffer.from('a') };

@@ -33,8 +33,8 @@ export const load: readonly Mutant[] = [
     'load: each sort may take the memory of all',
     'memory budget',
     'api/etcd/sort-memory.ts',
-    'all > keysMax',
-    'keys > keysMax',
+    'share.take(bytes);',
+    '',
   ),
   one(
     'load: a waiter for a lock keeps its pages',
