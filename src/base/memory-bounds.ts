@@ -1,4 +1,4 @@
-import { memoryLimitBytes } from './process-usage.js';
+import { freeMemoryBytes, type MemoryUsage, memoryLimitBytes } from './process-usage.js';
 
 /*
  * The memory budget of a server. All of it follows from one number, the limit of its container or machine. Buffers keep the size
@@ -6,7 +6,7 @@ import { memoryLimitBytes } from './process-usage.js';
  *
  * The buffers that grow with the load have their full size from `ampleBytes` on, and shrink with the limit. docs/limits.md shows their
  * table (`npm run docs`). No load fills all of them at once, so their sum may exceed a small limit. The resident size decides the
- * rest: as it nears the limit, the heap is collected earlier, the value cache shrinks, and costly requests run one at a time.
+ * rest: see `memoryPressure`. Garbage and the events of one revision may each take a part of the free memory.
  */
 
 export interface MemoryBound {
@@ -39,14 +39,20 @@ export function indexBytesMax(limitBytes: number): number {
   return Math.floor(Math.max(limitBytes / 4, 0.6 * (limitBytes - memoryBytesMin)));
 }
 
-/** The part of the limit that is resident, from which on the value cache shrinks, and from which on costly requests wait. */
-export const cacheShrinksShare = 0.75;
-export const requestsWaitShare = 0.85;
+/** `short`: the value cache shrinks. `critical`: also, costly requests run one at a time, and large sorts are refused. */
+export type MemoryPressure = 'ample' | 'short' | 'critical';
+
+/** @param usage undefined: not known */
+export function memoryPressure(usage: MemoryUsage | undefined): MemoryPressure {
+  const held = usage === undefined ? 0 : usage.heldBytes() / usage.limitBytes;
+  if (held > 0.85) return 'critical';
+  return held > 0.75 ? 'short' : 'ample';
+}
 
 /** Bytes that the events of one revision may have. On their way to a client, they take up to five times as much. */
-export function revisionBytesMax(heldBytes: number, limitBytes: number): number {
+export function revisionBytesMax(usage: MemoryUsage): number {
   // A change of the largest value fits in any case, and gRPC takes no message above 2 GiB.
-  return Math.floor(Math.min(1_536 * MiB, Math.max(12 * MiB, (limitBytes - heldBytes) / 5)));
+  return Math.floor(Math.min(1_536 * MiB, Math.max(12 * MiB, freeMemoryBytes(usage) / 5)));
 }
 
 export function boundsFor(limitBytes: number) {

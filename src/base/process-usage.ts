@@ -16,9 +16,11 @@ export interface ProcessUsage {
   readonly limitBytes: number;
 }
 
-/** The part of its memory limit that a process holds; 0: not known. */
-export function heldShare(usage: ProcessUsage | undefined): number {
-  return usage === undefined ? 0 : usage.heldBytes() / usage.limitBytes;
+export type MemoryUsage = Pick<ProcessUsage, 'heldBytes' | 'limitBytes'>;
+
+/** What the process may still take before the kernel kills it. */
+export function freeMemoryBytes(usage: MemoryUsage): number {
+  return usage.limitBytes - usage.heldBytes();
 }
 
 export const systemUsage: ProcessUsage = {

@@ -1,6 +1,6 @@
 import { KeychainError } from '../base/errors.js';
-import { cacheShrinksShare } from '../base/memory-bounds.js';
-import { heapFullShare, heldShare } from '../base/process-usage.js';
+import { memoryPressure } from '../base/memory-bounds.js';
+import { heapFullShare } from '../base/process-usage.js';
 import type { ArchiveVitals, NodeVitals, ProcessHealth } from '../gen/keychaindb/v1/coordinator.js';
 import type { OfKind, Subscribers } from '../log/loop/subscribers.js';
 import type { NodeContext, SharedOptions } from './context.js';
@@ -146,7 +146,7 @@ export class Storage {
     this.#scrubber.look(now);
     if (now < this.#fitCacheAt) return;
     this.#fitCacheAt = now + fitCacheMs;
-    this.#context.versions.fitCache(heldShare(this.#options.usage) > cacheShrinksShare);
+    this.#context.versions.fitCache(memoryPressure(this.#options.usage) !== 'ample');
   }
 
   report(): StorageReport {

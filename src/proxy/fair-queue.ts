@@ -1,8 +1,8 @@
 import type { Cancel, Clock } from '../base/clock.js';
 import { KeychainError, overloaded } from '../base/errors.js';
-import { cacheShrinksShare, memoryBounds, requestsWaitShare } from '../base/memory-bounds.js';
+import { memoryBounds, memoryPressure } from '../base/memory-bounds.js';
 import { measure } from '../base/message-check.js';
-import { heldShare, type ProcessUsage } from '../base/process-usage.js';
+import type { ProcessUsage } from '../base/process-usage.js';
 import { Operation, type OperationResult } from '../gen/keychaindb/v1/kv.js';
 import { cheapBytesMax } from '../model/operations/limits.js';
 import { isCostly, isRead, valueBytesOf } from '../model/operations/lookup.js';
@@ -269,7 +269,7 @@ export class FairQueue {
       flow.wasLarge =
         (result?.$case === 'get' ? result.value.value.length : withheldBytes) > cheapBytesMax;
       flow.wasShort = isShortRange(result);
-      if (!lane.isCheap && heldShare(this.#options.usage) > requestsWaitShare)
+      if (!lane.isCheap && memoryPressure(this.#options.usage) === 'critical')
         lane.window.minimize();
       else if (result?.$case !== 'error') lane.window.adapt(endedAt - now, lane.backlog.size > 0);
       if (lane.backlog.size > 0) this.#startWaiting(lane, endedAt);
@@ -334,7 +334,7 @@ export class FairQueue {
   #planRest(lateMs: number, now: number): void {
     if (this.#restTicksLeft > 0) this.#restTicksLeft -= 1;
     else if (lateMs > lateMsMax && now - this.#modestAt < modestMs) {
-      const isShort = heldShare(this.#options.usage) > cacheShrinksShare;
+      const isShort = memoryPressure(this.#options.usage) !== 'ample';
       this.#restTicksLeft = isShort
         ? collectionTicks
         : Math.min(restTicksMax, Math.ceil(lateMs / lateMsMax));

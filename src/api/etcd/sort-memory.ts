@@ -1,6 +1,6 @@
 import { badRequest, overloaded } from '../../base/errors.js';
-import { memoryBounds, requestsWaitShare } from '../../base/memory-bounds.js';
-import { heldShare, type ProcessUsage } from '../../base/process-usage.js';
+import { memoryBounds, memoryPressure } from '../../base/memory-bounds.js';
+import type { ProcessUsage } from '../../base/process-usage.js';
 import { Budget } from '../../rpc/budget.js';
 import type { Call } from '../../rpc/call.js';
 
@@ -45,7 +45,7 @@ export class SortMemory {
       const all = Math.ceil((this.budget.bytes + bytes) / entryBytes);
       throw overloaded(`the sorts at a server keep at most ${keysMax} keys`, all, keysMax);
     }
-    if (onlyReads && heldShare(this.#usage) > requestsWaitShare) {
+    if (onlyReads && memoryPressure(this.#usage) === 'critical') {
       const message = `while memory is short, a sort keeps at most ${reservedKeysMax} keys`;
       throw overloaded(message, keys, reservedKeysMax);
     }

@@ -3,7 +3,7 @@ import { noBytes } from '../../base/bytes.js';
 import { type Clock, nextTurn } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
 import { revisionBytesMax } from '../../base/memory-bounds.js';
-import type { ProcessUsage } from '../../base/process-usage.js';
+import type { MemoryUsage } from '../../base/process-usage.js';
 import type { KeyChange } from '../../gen/keychaindb/v1/kv.js';
 import type { DeletedRange, EntryId, Envelope } from '../../gen/keychaindb/v1/log.js';
 import { type EventLog, type LogBlock, refuseDropped } from '../../log/event-log.js';
@@ -44,7 +44,7 @@ export interface FeedOptions {
   /** A4. Absent: no watch does. */
   readonly seesAuthors?: (watch: ClientWatch) => boolean;
   /** Absent: a revision may have any size. */
-  readonly usage?: Pick<ProcessUsage, 'heldBytes' | 'limitBytes'> | undefined;
+  readonly usage?: MemoryUsage | undefined;
   /** Absent: no spans are recorded. */
   readonly traces?: WatchTraces | undefined;
 }
@@ -187,7 +187,7 @@ export class Feed {
   ): Promise<ReadonlySet<ClientWatch> | undefined> {
     const { usage, history, state, clock } = this.#options;
     if (usage === undefined) return undefined;
-    const bytesMax = revisionBytesMax(usage.heldBytes(), usage.limitBytes);
+    const bytesMax = revisionBytesMax(usage);
     const wholeBytes = Math.min(bytesMax, wholeBytesMax);
     const events = ranges.reduce((sum, { keys }) => sum + keys, changes.length);
     if (events * eventBytes + history.index.bytes <= wholeBytes) return undefined;

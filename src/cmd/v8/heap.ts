@@ -1,7 +1,7 @@
 import { constants, PerformanceObserver, performance } from 'node:perf_hooks';
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { systemUsage } from '../../base/process-usage.js';
+import { freeMemoryBytes, systemUsage } from '../../base/process-usage.js';
 
 /*
  * Sizes V8's heap by the work (decision 62). Left alone, V8 doubles the young generation whenever enough objects have survived in all,
@@ -184,10 +184,6 @@ export function startFullCollection(): void {
   Buffer.allocUnsafeSlow(pressureBytes + 1);
 }
 
-function freeMemoryBytes(): number {
-  return systemUsage.limitBytes - systemUsage.heldBytes();
-}
-
 /** Returns a function that starts the polls, unless they are running. */
 function bufferCollector(policy: HeapPolicy): () => void {
   let timer: NodeJS.Timeout | undefined;
@@ -199,7 +195,7 @@ function bufferCollector(policy: HeapPolicy): () => void {
     leastBytes = Math.min(leastBytes, bytes);
     quietPolls += 1;
     if (bytes - leastBytes > newBufferBytesMax) {
-      if (!policy.mayCollect(freeMemoryBytes())) return;
+      if (!policy.mayCollect(freeMemoryBytes(systemUsage))) return;
       collect('young');
       [leastBytes, quietPolls] = [bytes, 0];
     } else if (quietPolls >= quietPollsMax) {
@@ -243,7 +239,7 @@ export function sizeHeapByWork(): void {
     const { utilization } = performance.eventLoopUtilization(loop);
     loop = performance.eventLoopUtilization();
     policy.measured(heap.total_physical_size, 1 - utilization);
-    const freeBytes = freeMemoryBytes();
+    const freeBytes = freeMemoryBytes(systemUsage);
     const isCrowded = policy.isCrowded({ heapBytes, bufferBytes }, freeBytes);
     apply();
     if (policy.wantsFull({ heapBytes, bufferBytes, idleMs: loop.idle }) || isCrowded) {
