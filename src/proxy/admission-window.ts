@@ -71,8 +71,8 @@ export class AdmissionWindow {
     else this.#baseMs += baseWeight * (ms - this.#baseMs);
   }
 
-  minimize(size = this.#limits.min): void {
-    this.size = size;
+  minimize(): void {
+    this.size = this.#limits.min;
   }
 
   #periodAt(now: number): Period {

@@ -250,7 +250,9 @@ class RunningProxy implements ProxyHandle {
     if (result !== undefined) return Promise.resolve(result);
     const run = (asked: Operation): Promise<OperationResult> =>
       this.logins.execute(withoutBadTrace(asked), edge);
-    return typeof edge === 'string' ? run(given) : this.queue.execute(edge.connection, given, run);
+    return typeof edge === 'string'
+      ? run(given)
+      : this.queue.execute(edge.connection.account, given, run);
   }
 
   executeNow(given: Operation, edge: Edge = 'grpc'): OperationResult | undefined {
@@ -262,7 +264,9 @@ class RunningProxy implements ProxyHandle {
     if (this.#tracing?.wouldRecord(asked) === true) return undefined;
     if (validateOperation(asked, this.#options.limits) !== undefined) return undefined;
     if (typeof edge === 'string') return this.#readNear(asked, edge, this.#clock.monotonic());
-    return this.queue.executeNow(edge.connection, (now) => this.#readNear(asked, edge, now));
+    return this.queue.executeNow(edge.connection.account, (now) =>
+      this.#readNear(asked, edge, now),
+    );
   }
 
   #readNear(asked: Operation, edge: Edge, beganAt: number): OperationResult | undefined {

@@ -8,10 +8,21 @@ export interface CallMemory {
   readonly responses: ResponseMemory;
 }
 
+/** What one connection uses of one lane of the fair queue (proxy/fair-queue.ts). */
+export class Flow {
+  running = 0;
+  waitingBytes = 0;
+  /** Virtual time: it grows with the milliseconds that the operations of this flow have taken. */
+  usedMs = 0;
+  /** Its last operation was a short range. */
+  wasShort = false;
+}
+
 /** All that one connection uses of a server. */
 export class Account {
   readonly requests: RequestShare;
   readonly responses: ResponseShare;
+  readonly #flows: Flow[] = [];
   #sorts: Share | undefined;
 
   /** @param disconnect ends the connection, if it holds memory and fetches nothing */
@@ -26,7 +37,12 @@ export class Account {
     return this.#sorts;
   }
 
-  /** The transport calls this when the connection is gone. */
+  flowIn(lane: number): Flow {
+    this.#flows[lane] ??= new Flow();
+    return this.#flows[lane];
+  }
+
+  /** The transport calls this when the connection is gone. Operations in the fair queue still run: one may free a lock. */
   close(): void {
     this.requests.close();
     this.responses.close();

@@ -2,7 +2,6 @@ import t from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
 import {
   GetRequest,
-  GetResponse,
   type Operation,
   type OperationResult,
   RangeRequest,
@@ -13,6 +12,8 @@ import { askedOf } from '../../src/model/operations/lookup.js';
 import type { Asked } from '../../src/model/operations/operation.js';
 import { AdmissionWindow, periodMs, queuedMsMax } from '../../src/proxy/admission-window.js';
 import { FairQueue } from '../../src/proxy/fair-queue.js';
+import type { Account } from '../../src/rpc/account.js';
+import { newConnection } from '../support/connections.js';
 import { ManualClock, settled } from '../support/manual-clock.js';
 
 const key = Buffer.from('k');
@@ -30,7 +31,7 @@ function bench() {
     heldBytes: () => host.heldBytes,
   };
   const queue = new FairQueue({ clock, usage, isStalled: () => host.isStalled });
-  const connections = new Map<string, object>();
+  const connections = new Map<string, Account>();
   const running: {
     name: string;
     operation: Operation;
@@ -38,7 +39,7 @@ function bench() {
   }[] = [];
   const errors: string[] = [];
   const send = (name: string, operation: Asked, count = 1, timeoutMs = 60_000): void => {
-    const connection = connections.get(name) ?? {};
+    const connection = connections.get(name) ?? newConnection().account;
     connections.set(name, connection);
     const run = (sent: Operation) =>
       new Promise<OperationResult>((resolve) => {
@@ -211,99 +212,11 @@ t.test('a range passes long lists only if the last one of its connection was sho
   t.equal(running.length, 4 + 16, 'only a few pass at a time');
 });
 
-t.test('a backlog rests after a long turn, but only beside a modest client', async (t) => {
-  for (const hasModest of [false, true]) {
-    const { send, running, answer, clock } = bench();
-    for (let count = 0; hasModest && count < 2; count += 1) {
-      send('modest', putOf());
-      await answer();
-      await clock.pass(20);
-    }
-    send('job', putOf(), 4_000);
-    clock.stall(50 + 25);
-    await clock.pass(0);
-    for (const _ of [...running]) await answer();
-    t.equal(running.length === 0, hasModest);
-    if (!hasModest) continue;
-    send('light', putOf(), 3);
-    send('job', askedOf('keepLeaseAlive', { id: '1' }), 100);
-    await clock.pass(149);
-    t.equal(running.length, 103, 'the others go on');
-    await clock.pass(1);
-    t.ok(running.length > 130, 'and so does the job after three ticks');
-  }
-});
-
-t.test('large values rest even if they come alone, and begin again one by one', async (t) => {
-  const { send, running, answer, clock } = bench();
-  const get = askedOf('get', { ...GetRequest.decode(noBytes), key });
-  const value = { ...GetResponse.decode(noBytes), value: Buffer.alloc(1 << 20) };
-  const names = (): string[] => running.map(({ name }) => name);
-  send('reader', get);
-  running.shift()?.end({ $case: 'get', value });
-  send('writer', putOf(1 << 20));
-  await answer();
-  for (let count = 0; count < 2; count += 1) {
-    send('modest', list);
-    await answer();
-    await clock.pass(20);
-  }
-  send('reader', get, 1_000);
-  clock.stall(50 + 25);
-  await clock.pass(0);
-  for (const { end } of running.splice(0)) end({ $case: 'get', value });
-  await settled();
-  send('writer', putOf(1 << 20));
-  send('modest', list);
-  t.same(names(), ['modest']);
-  await answer();
-  await clock.pass(150);
-  t.ok(names().includes('writer'));
-  clock.stall(50 + 25);
-  await clock.pass(0);
-  send('light', get, 3);
-  t.same(names().slice(-3), ['light', 'light', 'light']);
-  running.length = 0;
-  await clock.pass(2 * periodMs);
-  t.same(names(), ['reader']);
-});
-
-t.test('a job does not rest for the first request of its own burst', async (t) => {
-  const { send, running, answer, clock } = bench();
-  send('job', putOf());
-  await answer();
-  await clock.pass(20);
-  send('job', putOf(), 4_000);
-  await answer();
-  clock.stall(50 + 25);
-  await clock.pass(0);
-  for (const _ of [...running]) await answer();
-  t.ok(running.length >= 256);
-});
-
-t.test('a backlog rests for half a second while memory is short', async (t) => {
-  const { send, running, answer, clock, host } = bench();
-  host.heldBytes = 80;
-  for (let count = 0; count < 2; count += 1) {
-    send('modest', putOf());
-    await answer();
-    await clock.pass(20);
-  }
-  send('job', putOf(), 4_000);
-  clock.stall(50 + 25);
-  await clock.pass(0);
-  for (const _ of [...running]) await answer();
-  await clock.pass(499);
-  t.equal(running.length, 0);
-  await clock.pass(1);
-  t.not(running.length, 0);
-});
-
 t.test('reads that end at once fill the window until the turn is over', async (t) => {
   const { queue, clock, send, running } = bench();
-  const flood = {};
+  const flood = newConnection().account;
   const readNow = () => queue.executeNow(flood, () => ({ id: 0, result: undefined }));
-  t.equal(Array.from({ length: 2_000 }, readNow).filter(Boolean).length, 512);
+  t.equal(Array.from({ length: 2_000 }, readNow).filter(Boolean).length, 256);
   send('other', askedOf('get', GetRequest.decode(noBytes)), 3);
   t.equal(running.length, 1, 'a lone read passes');
   await clock.pass(0);

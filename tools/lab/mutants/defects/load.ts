@@ -37,6 +37,20 @@ export const load: readonly Mutant[] = [
     '',
   ),
   one(
+    'load: a budget grants a waiting claim beyond its limit',
+    'memory budget',
+    'rpc/budget.ts',
+    'if (!this.fits(claim.bytes)) blocker',
+    'if (claim.bytes < 0) blocker',
+  ),
+  one(
+    'load: a closed connection keeps its part of a budget',
+    'memory budget',
+    'rpc/budget.ts',
+    'this.#budget.count(this, -counted);',
+    'this.#budget.count(this, 0 * counted);',
+  ),
+  one(
     'load: a waiter for a lock keeps its pages',
     'memory budget',
     'model/locks/contenders.ts',

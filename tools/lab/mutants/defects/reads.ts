@@ -124,7 +124,7 @@ export const reads: readonly Mutant[] = [
     'any number in one turn',
     'fair queue',
     'proxy/fair-queue',
-    'if (!this.#isFree(lane, flow, now)) return undefined;',
+    'if (!this.#isFree(lane, now)) return undefined;',
     '',
   ),
   atOnce(

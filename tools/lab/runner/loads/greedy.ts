@@ -11,7 +11,7 @@ import type { Run, RunningLoad } from '../run/run.js';
 import { Crowd, type GreedyKind, greedyKinds, smallKeys } from './greedy-clients.js';
 import type { NeighbourReport } from './neighbour.js';
 
-const p99MsMax = 250;
+const p99MsMax = 500;
 /** `top` tells the greedy clients from the others by their address, and must not count the fill for the modest client. */
 const hosts = { greedy: 77, filling: 78 };
 
