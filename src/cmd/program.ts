@@ -49,7 +49,7 @@ export async function runWorker(): Promise<void> {
 /* The code of these commands is loaded only if they run, so that the commands of clients start fast. */
 
 const server = command('server', {
-  help: 'Run a server. A cluster has one on each machine.',
+  help: 'Run a server. Give all servers of a cluster the same --cluster.',
   examples: [
     'server',
     'server --config /etc/keychaindb/server.json',
@@ -174,13 +174,14 @@ const certSecrets = command('cert-secrets', {
 
 /** The commands, by their heading in `keychaindb --help`. */
 const commands: Readonly<Record<string, readonly CommandSpec[]>> = {
-  'Servers:': [server, coordinator, node, proxy, demo],
+  'Servers:': [server, demo],
   'Keys:': [get, ls, history, watch, put, del, cas, incr, append, txn],
   'Leases and locks:': [lease, lock, elect],
   'Users and certificates:': [user, role, auth, certs, certSecrets],
   'Backups and data:': [undo, compact, move, importVerb, exportVerb, snapshot, archive],
-  'Cluster:': [status, wait, recover, chain, cluster, member, endpoint],
+  'Cluster:': [status, wait, member, chain, recover, endpoint],
   'Diagnosis:': [top, trace, logLevel, log, check],
+  'Separate processes:': [coordinator, node, proxy, cluster],
   'Other:': [
     shell(program),
     command('version', {

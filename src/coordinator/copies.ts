@@ -83,4 +83,4 @@ export class Copies {
 }
 
 const remedy =
-  'two votes of one id can elect two leaders. Stop the copy, and start it under another --id, with an empty --data-dir and --join';
+  'two votes of one id can elect two leaders. Stop the copy, and start it under another --id, with an empty --data-dir (a separate coordinator also needs --join)';

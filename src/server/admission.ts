@@ -81,7 +81,7 @@ export async function refuseTwin(
   if (answer?.coordinators.some((c) => c.id === id && c.answered) !== true) return;
   throw new KeychainError(
     'MEMBER_EXISTS',
-    `${id} runs at ${registered}: choose another --id, with an empty --data-dir and --join`,
+    `${id} runs at ${registered}: choose another --id, with an empty --data-dir (a separate coordinator also needs --join)`,
   );
 }
 

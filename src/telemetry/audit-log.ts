@@ -28,7 +28,7 @@ export function startAuditLog(log: Logger, clock: Pick<Clock, 'monotonic'>): Aud
   return ({ verb, user, reason, change, keys }) => {
     const fields = { audit: cut(verb), reason, user: cut(user), change: cut(change), keys };
     if (reason === '' || reason === 'OUTCOME_UNKNOWN') {
-      lines.info(fields, reason === '' ? 'done for a user' : 'perhaps done for a user');
+      lines.info(fields, reason === '' ? 'audit: done' : 'audit: outcome unknown');
       return;
     }
     const now = clock.monotonic();
@@ -36,7 +36,7 @@ export function startAuditLog(log: Logger, clock: Pick<Clock, 'monotonic'>): Aud
     refused += 1;
     if (refused > refusedMax) unsaid += 1;
     else {
-      lines.info({ ...fields, unsaid: unsaid || undefined }, 'refused a user');
+      lines.info({ ...fields, unsaid: unsaid || undefined }, 'audit: refused');
       unsaid = 0;
     }
   };

@@ -44,8 +44,29 @@ export function describeChange(before: View | undefined, after: View): string {
   if (changes.length === 0 && !isOrdered) return `order ${describeChain(after)}`;
   if (before !== undefined) changes.push(...changedSettings(before, after));
   if (before?.minCopies !== after.minCopies) changes.push(`min-copies ${after.minCopies ?? 1}`);
-  const isAnnounced = JSON.stringify(before?.etcdMembers) !== JSON.stringify(after.etcdMembers);
-  return changes.join(', ') || (isAnnounced ? "etcd's member list" : 'nothing');
+  return changes.join(', ') || describeRest(before, after);
+}
+
+/** A change that moves no member, and is no operator's setting. */
+function describeRest(before: View | undefined, after: View): string {
+  if (after.epoch === 0) return 'new cluster';
+  if (JSON.stringify(before?.etcdMembers) !== JSON.stringify(after.etcdMembers))
+    return "etcd's member list";
+  if (before?.records !== after.records) return `record level ${after.records}`;
+  return 'the chain stays as it is';
+}
+
+const roleTexts: Readonly<Record<string, string>> = {
+  only: 'is the only member of the chain',
+  head: 'is the head of the chain',
+  middle: 'is in the middle of the chain',
+  tail: 'is the tail of the chain',
+  replica: 'follows the log outside the chain',
+};
+
+/** What a node with this role does, e.g. `is the head of the chain`. */
+export function describeRole(role: string): string {
+  return roleTexts[role] ?? 'is joining the chain';
 }
 
 /** E.g. `evicted (silent): silent for 712 ms`. */

@@ -333,7 +333,7 @@ t.test('a dead server is one problem, with the harmless remedy first', async (t)
     report.problems[0]?.steps.map(({ command, irreversible }) => [command, irreversible]),
     [
       ['', false],
-      ['keychaindb server --replace=-h …', true],
+      ['', true],
       ['keychaindb member remove -- -h', true],
     ],
   );

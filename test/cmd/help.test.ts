@@ -1,8 +1,11 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import type { Command } from 'commander';
 import t from 'tap';
 import { commandAt } from '../../src/cmd/flags/command.js';
 import { program } from '../../src/cmd/program.js';
 import { examplesOf, leavesOf, pathOf } from '../../tools/docs/commands.js';
+import { main } from '../../tools/lab/processes/cluster.js';
 
 const root = program();
 
@@ -47,4 +50,27 @@ t.test('a command of etcdctl that we lack gets a hint, and a typing error a gues
   t.match(await errorOf('--endpoints=a:1 get key'), 'Put flags after the command');
   t.notMatch(await errorOf('user defrag'), 'etcdctl');
   t.match(await errorOf('member lsit'), 'Did you mean list?');
+});
+
+t.test('a word that people try gets the command that they want', async (t) => {
+  t.match(await errorOf('backup'), /--archive URL.*snapshot save FILE/);
+  t.match(await errorOf('restore file'), /archive restore.*snapshot restore.*undo/);
+  t.match(await errorOf('export app/'), 'export --prefix PREFIX > FILE');
+});
+
+t.test('the commands and flags that servers do not need have their own groups', async (t) => {
+  const namesUnder = (heading: string, ...words: string[]): readonly string[] => {
+    const groups = commandAt(program(), words).found.helpInformation().split('\n\n');
+    return groups.find((text) => text.startsWith(heading))?.match(/(?<=^ {2})\S+/gm) ?? [];
+  };
+  t.same(namesUnder('Separate processes:'), ['coordinator', 'node', 'proxy', 'cluster']);
+  t.same(namesUnder('Separate processes:', 'chain'), ['members', 'remove']);
+  t.same(namesUnder('Older flags:', 'server'), ['--initial-cluster', '--join', '--replace']);
+});
+
+t.test('help ends quietly if its reader is gone', async (t) => {
+  const child = spawn(process.execPath, [main, 'server', '--help'], { env: {} });
+  child.stdout.destroy();
+  const [errors, [code]] = await Promise.all([child.stderr.toArray(), once(child, 'close')]);
+  t.same([errors.join(''), code], ['', 0]);
 });

@@ -79,6 +79,9 @@ t.test('commands against a server', async (t) => {
   t.match(printed('role list'), /\nr +read from {2}to m\n$/);
   t.equal(run('role grant r readwrite --from-key').status, 0);
   t.match(printed('role list'), /\nr +both all keys\n/);
+  t.equal(run('role grant r write app/ --prefix').status, 0);
+  t.match(printed('role list'), /\nr +write prefix app\/\n/);
+  t.match(printed('ls --prefix b/'), /^(b\/.*\n)+$/);
 
   const script = 'echo "$ETCD_WATCH_EVENT_TYPE $(cat)"; kill $PPID';
   const words = ['watch', 'b/', '--prefix', '--revision', `${revision}`, '--', 'sh', '-c', script];

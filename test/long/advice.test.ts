@@ -79,12 +79,10 @@ class Operator {
     }
   }
 
-  /** Starts a process with an empty directory, its usual flags, and those of the step, which are not for --cluster. */
+  /** Starts a process with an empty directory and its usual flags, as the step says. */
   async startEmpty(id: string, step?: Step): Promise<void> {
-    const process = this.lab.named(id);
-    await rm(process.dataDir, { recursive: true });
-    if (!process.argv.includes('--cluster'))
-      process.argv = [...process.argv, ...(step?.command.split(' ').slice(2, -1) ?? [])];
+    if (step !== undefined) this.#test.match(step, { text: /empty --data-dir/, command: /^$/ });
+    await rm(this.lab.named(id).dataDir, { recursive: true });
     this.lab.start(id);
   }
 
@@ -94,16 +92,25 @@ class Operator {
     this.shell(`cd '${this.lab.dir}' && ${command} --yes`);
   }
 
-  /** Starts the command of a step, with a new id, new ports and an empty directory. */
-  async startAnother(id: string, { command }: Step): Promise<void> {
-    const [role, ...flags] = command.split(' ').slice(1, -1) as ['server', ...string[]];
+  /** Starts the process that a step asks for, with a new id, new ports and an empty directory. */
+  async startAnother(id: string, { text, command }: Step): Promise<void> {
     const [grpc = '', peer = ''] = await freeAddresses(2);
+    const words = /another server.* a --cluster that lists all servers/.test(text)
+      ? ['server', '--peer-listen', peer, '--cluster', `${this.#servers()},${id}=${peer}`]
+      : command.split(' ').slice(1, -1);
+    const [role, ...flags] = words as ['server', ...string[]];
     const dataDir = join(this.lab.dir, id);
     const own = ['--id', id, '--data-dir', dataDir, '--listen', grpc];
-    if (role === 'server') own.push('--peer-listen', peer);
     const argv = [process.execPath, main, role, ...flags, ...own];
     this.lab.add({ role, id, grpc, http: grpc, peer, dataDir, argv, pid: 0 });
     this.lab.start(id);
+  }
+
+  #servers(): string {
+    const { servers }: StatusReport = JSON.parse(
+      this.shell(`keychaindb status -o json --endpoints ${this.address} || true`),
+    );
+    return servers.map(({ id, address }) => `${id}=${address}`).join();
   }
 }
 

@@ -62,7 +62,7 @@ async function losesHead(t: Test, { lab, page, head, see }: Scene): Promise<void
   const evicted = new RegExp(`${head}(, the head,)? was evicted from the chain`);
   await see(evicted);
   await see(/Writes go on, after about/);
-  await see(`keychaindb server --replace ${head}`);
+  await see(new RegExp(`keychaindb member remove .*${head}`));
   await page.reload();
   await see(evicted);
   await see(/Writes go on, after about/);

@@ -18,7 +18,7 @@ t.test('a flood of refusals fills no disk, and a silent log hides no operator', 
   t.equal(lines[0]?.user.length, 600);
   t.match(lines.slice(100), [
     { audit: 'compact' },
-    { msg: 'perhaps done for a user' },
+    { msg: 'audit: outcome unknown' },
     { unsaid: 50 },
   ]);
 });

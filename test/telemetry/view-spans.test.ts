@@ -13,6 +13,9 @@ t.test('a change names each member by what it was', async (t) => {
     ['c new → WAITING', before, viewOf(4, ['a', 'b'], ['c'])],
     ['b removed', before, viewOf(4, ['a'])],
     ['order b → a', before, viewOf(4, ['b', 'a'])],
+    ['new cluster', undefined, viewOf(0, [])],
+    ['record level 4', { ...before, records: 3 }, { ...before, records: 4 }],
+    ['the chain stays as it is', before, viewOf(4, ['a', 'b'])],
   ] as const;
   for (const [change, from, to] of cases) t.equal(describeChange(from, to), change);
 });

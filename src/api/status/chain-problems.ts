@@ -156,8 +156,8 @@ function zoneAdvice(view: View, situation: Situation): readonly Problem[] {
   // A spare that steps in would not bring the coordinator that leaves with the member.
   const move = hasServers(situation)
     ? irreversible(
-        `stop ${last.id}, and start it in that zone with an empty --data-dir; without --cluster, add --replace`,
-        processCommand('server', ...option('--zone', free.zone), ...option('--replace', last.id)),
+        `stop ${last.id}, and start it in that zone with an empty --data-dir`,
+        processCommand('server', ...option('--zone', free.zone)),
       )
     : step(
         `remove ${last.id}, and a spare steps in`,

@@ -57,8 +57,8 @@ export function coordinatorProblem(
     return persistent('coordinator-silent', id, `${name} does not answer`, steps);
   }
   if (copy !== undefined) {
-    const text =
-      'stop the copy: two votes of one id can elect two leaders. Start it under another --id, with an empty --data-dir and --join';
+    const flag = server === undefined ? '--join' : 'a --cluster that lists it';
+    const text = `stop the copy: two votes of one id can elect two leaders. Start it under another --id, with an empty --data-dir and ${flag}`;
     return persistent(
       'coordinator-copied',
       id,
@@ -99,7 +99,7 @@ function groupProblems(situation: Situation): readonly Problem[] {
   );
   if (voteless.length > 0) {
     const message = `no coordinator runs in ${voteless.join(', ')}, and fewer than three tolerate no failure`;
-    const text = `if this lasts, restart ${voteless.join(', ')}, one at a time: with --cluster or --join, a server takes a free vote`;
+    const text = `if this lasts, restart ${voteless.join(', ')}, one at a time: a server takes a free vote when it starts`;
     return [persistent('coordinators-few', '', message, [step(text)])];
   }
   // Serving spares look like a cluster that tolerates a failure, but they have no vote.

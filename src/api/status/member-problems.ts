@@ -1,4 +1,3 @@
-import { option } from '../../base/shell-command.js';
 import {
   MemberState,
   type NodeStatus,
@@ -16,7 +15,6 @@ import {
   irreversible,
   type Problem,
   persistent,
-  processCommand,
   restart,
   type Situation,
   step,
@@ -129,10 +127,8 @@ function downProblem(participant: Participant, situation: Situation): Problem {
   // A spare has no vote that could be lost with its disk.
   if (hasMajority(situation) && isServer && (!spare || coordinator !== undefined)) {
     steps.push(
-      irreversible(
-        `if its disk is lost, start ${id} with an empty --data-dir and its usual flags; without --cluster, add --replace`,
-        processCommand('server', ...option('--replace', id)),
-      ),
+      // A server with the older flags refuses this start, and names the flag that it needs.
+      irreversible(`if its disk is lost, start ${id} with an empty --data-dir and its usual flags`),
       irreversible(`if you no longer need ${id}, remove it and stop its service`, removal),
     );
   } else if (hasMajority(situation)) {

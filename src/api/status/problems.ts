@@ -64,7 +64,7 @@ export function restart(id: string): Step {
   return step(`start ${id} again, with its usual command and its data directory`);
 }
 
-export function irreversible(text: string, command: string): Step {
+export function irreversible(text: string, command = ''): Step {
   return { text, command, irreversible: true };
 }
 
@@ -95,14 +95,12 @@ function answering({ cluster }: Situation): string {
 
 /** Starts one more server, or one more process of a role. */
 export function addition(role: 'node' | 'coordinator', situation: Situation): Step {
-  const others = answering(situation);
   if (hasServers(situation)) {
-    const command = processCommand('server', '--join', others);
     return step(
-      'start another server, with a new --id, an empty --data-dir, and the same --cluster or else',
-      command,
+      'start another server, with a new --id, an empty --data-dir, and a --cluster that lists all servers',
     );
   }
+  const others = answering(situation);
   const flags = role === 'node' ? ['--join', '--coordinators', others] : ['--join', others];
   const text = `start another ${role}, with a new --id and an empty --data-dir`;
   return step(text, processCommand(role, ...flags));

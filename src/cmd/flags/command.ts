@@ -90,6 +90,8 @@ export type Exit = Promise<number> | Promise<void>;
 export interface Declaration<Arguments = ArgumentTable, Flags = FlagTable> {
   readonly help: string;
   readonly alias?: string;
+  /** Lists a subcommand apart from the others in the help of its group. */
+  readonly heading?: string;
   readonly args?: Arguments;
   readonly flags?: Flags;
   /** Text at the end of the help. */
@@ -143,6 +145,7 @@ export function addCommand(parent: Command, spec: CommandSpec): Command {
   const { name, help, alias, args = {}, flags, notes, examples, subcommands = [], run } = spec;
   const added = parent.command(name).description(help);
   if (alias !== undefined) added.alias(alias);
+  if (spec.heading !== undefined) added.helpGroup(`${spec.heading}:`);
   if (notes !== undefined) added.addHelpText('after', notes);
   if (examples !== undefined) added.addHelpText('after', examplesText(examples));
   for (const [usage, { help, parse, choices }] of Object.entries(args)) {

@@ -30,6 +30,16 @@ const hints: ReadonlyMap<string, string> = new Map(
   }),
 );
 
+/** Words that people try, although neither program has such a command. */
+const guesses: ReadonlyMap<string, string> = new Map(
+  Object.entries({
+    backup:
+      '`keychaindb server --archive URL` backs up every second. `keychaindb snapshot save FILE` saves one backup.',
+    restore:
+      'For a lost cluster, use `keychaindb archive restore`, or `keychaindb snapshot restore` with a file. In a running one, `keychaindb undo` takes changes back.',
+  }),
+);
+
 /** Puts a hint in place of Commander's guess, in the errors of this command and of the groups below it. */
 export function hintAtEtcdctl(command: Command, path = ''): void {
   if (command.commands.length === 0) return;
@@ -44,6 +54,8 @@ function withHint(text: string, path: string): string {
   const [error, word = ''] = /^error: unknown (?:command|option) '(.*)'/.exec(text) ?? [];
   const hint = hints.get(path + word);
   if (hint !== undefined) return `${error}\nThis is a command of etcdctl. ${hint}\n`;
+  const guess = guesses.get(path + word);
+  if (guess !== undefined) return `${error}\n${guess}\n`;
   if (!/^(--(endpoints|cacert|cert|key|user|write-out)|-w)(=|$)/.test(word)) return text;
   return `${error}\nPut flags after the command, as in \`keychaindb get KEY --endpoints HOST:PORT\`.\n`;
 }

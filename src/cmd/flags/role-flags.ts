@@ -166,7 +166,7 @@ const compareFlags = {
 
 const spareFlags = {
   '--spare': {
-    help: 'Join as a read replica, which enters the chain while that is shorter than `chain length`. This needs --cluster or --join.',
+    help: 'Join as a read replica, which enters the chain while that is shorter than `chain length`. A separate node needs --join, too.',
     default: false,
   },
   '--zone <name>': {
@@ -332,6 +332,8 @@ export const serverFlags = {
       help: 'Tell the other servers to connect to this address. The default is the one in --cluster, or else --peer-listen.',
       parse: hostPort,
     },
+  }),
+  ...under('Older flags', {
     '--initial-cluster <id=host:port,…>': {
       help: 'Without --cluster: list the first servers with their peer addresses, including this one.',
       parse: initialCluster,

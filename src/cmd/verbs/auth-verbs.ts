@@ -6,6 +6,7 @@ import { decodeText, readTextFile } from '../../base/text-file.js';
 import type { AccessName, PermittedKeys } from '../../client/client.js';
 import { Access, type Permission, type Role } from '../../gen/keychaindb/v1/auth.js';
 import { keyAlone } from '../../model/auth/need.js';
+import { endOf } from '../../model/operations/key-range.js';
 import type { FlagsOf } from '../flags/command.js';
 import { group } from '../flags/command.js';
 import { isStdin, passwordFrom, readStdin } from '../terminal/input.js';
@@ -235,5 +236,6 @@ function textOf({ access, from, to }: Permission): string {
   if (to === undefined)
     return from.byteLength === 0 ? `${name} all keys` : `${name} from ${key(from)} on`;
   if (equalBytes(to, keyAlone(from).to ?? noBytes)) return `${name} ${key(from)}`;
+  if (equalBytes(to, endOf(from) ?? noBytes)) return `${name} prefix ${key(from)}`;
   return `${name} from ${key(from)} to ${key(to)}`;
 }

@@ -28,14 +28,9 @@ const changeFlags = {
   },
 } as const;
 
-export const chain = group('chain', 'List and change the nodes of the chain.', [
-  clientCommand('members', {
-    help: 'Print the members, head to tail.',
-    examples: ['chain members'],
-    run: printMembers,
-  }),
+export const chain = group('chain', 'Change the chain: its length, order and minimum of copies.', [
   clientCommand('add', {
-    help: 'Add a node.',
+    help: 'Admit a drained server again, or add a separate node.',
     examples: ['chain add n4 10.0.0.4:7100'],
     args: {
       '<id>': {},
@@ -55,17 +50,6 @@ export const chain = group('chain', 'List and change the nodes of the chain.', [
         ? 'when that is too short, and is a read replica until then'
         : 'when it runs';
       sayDone(flags, `${id} was added: it joins the chain ${when}`);
-    },
-  }),
-  clientCommand('remove', {
-    help: 'Remove a node.',
-    examples: ['chain remove n4'],
-    args: { '<id>': {} },
-    flags: changeFlags,
-    async run(client, { id }, flags) {
-      await client.removeMember(id, epochOf(flags));
-      sayDone(flags, `${id} was removed`);
-      await sayCopies(client);
     },
   }),
   clientCommand('drain', {
@@ -169,9 +153,27 @@ export const chain = group('chain', 'List and change the nodes of the chain.', [
       sayDone(flags, `the chain is ${ids.join(' → ')}`);
     },
   }),
+  clientCommand('members', {
+    help: 'Print the nodes, head to tail. For servers, use `member list`.',
+    heading: 'Separate processes',
+    examples: ['chain members'],
+    run: printMembers,
+  }),
+  clientCommand('remove', {
+    help: 'Remove a node. For a server, use `member remove`.',
+    heading: 'Separate processes',
+    examples: ['chain remove n4'],
+    args: { '<id>': {} },
+    flags: changeFlags,
+    async run(client, { id }, flags) {
+      await client.removeMember(id, epochOf(flags));
+      sayDone(flags, `${id} was removed`);
+      await sayCopies(client);
+    },
+  }),
 ]);
 
-export const cluster = group('cluster', 'List and change the coordinators.', [
+export const cluster = group('cluster', 'List and change separate coordinators.', [
   clientCommand('members', {
     help: 'Print the coordinators and their log positions.',
     examples: ['cluster members'],
@@ -271,7 +273,7 @@ export const cluster = group('cluster', 'List and change the coordinators.', [
 
 export const member = group('member', 'List and remove servers.', [
   clientCommand('list', {
-    help: 'Print the members of the chain.',
+    help: 'Print the servers, head to tail.',
     examples: ['member list'],
     run: printMembers,
   }),

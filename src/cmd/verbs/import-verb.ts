@@ -34,6 +34,8 @@ export const exportVerb = clientCommand('export', {
   help: 'Print keys and values as lines of JSON, as of one revision.',
   flags: { '--prefix <prefix>': { help: 'Export only the keys with this prefix.' } },
   examples: ['export --prefix app/ > app.jsonl'],
+  // An argument might be meant as a file. Taken as a prefix, it would export nothing, and succeed.
+  adapt: (added) => added.showHelpAfterError('(usage: keychaindb export --prefix PREFIX > FILE)'),
   async run(client, _, { prefix = '' }) {
     const total = await countKeys(client, prefix);
     const progress = new ProgressBar({ unit: 'keys exported', total, printsData: true });

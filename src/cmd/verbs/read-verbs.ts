@@ -111,6 +111,11 @@ export const ls = clientCommand('ls', {
   flags: {
     ...limitFlag,
     '--count': { help: 'Print only how many there are.', default: false },
+    '--prefix': {
+      help: 'This changes nothing: `ls --prefix app/` is `ls app/`.',
+      default: false,
+      variable: false,
+    },
     ...revisionFlag,
     ...localFlag,
   },

@@ -14,7 +14,7 @@ import { isDamage, KeychainError } from '../../base/errors.js';
 import { exitCodes } from '../../base/exit-codes.js';
 import { Progress } from '../../base/progress.js';
 import { systemRandom } from '../../base/random.js';
-import { commandLine, option, quoted } from '../../base/shell-command.js';
+import { commandLine, option } from '../../base/shell-command.js';
 import { say } from '../../base/terminal-text.js';
 import type { Continuation } from '../../copy/backup/continuation.js';
 import { continuationOf } from '../../copy/backup/continuation.js';
@@ -278,7 +278,7 @@ export function sayRestored(
     ...option('--id', id),
     ...option('--data-dir', dataDir),
     ...option('--peer-listen', address),
-    ...option('--initial-cluster', `${id}=${address}`),
+    ...option('--cluster', `${id}=${address}`),
   ]);
   say(
     `${dataDir}: ${keys} keys as of revision ${revision}, in the new cluster ${toHex(clusterId)}`,
@@ -290,11 +290,8 @@ export function sayRestored(
       : `new revisions begin after ${newRevision}`,
   );
   sayOwner(dataDir, id);
-  say('with --cluster, start all servers as usual, the others with empty data directories');
-  say(`without it, start ${id} now: ${start} --listen HOST:PORT`);
-  say(
-    `then start the other servers, each with an empty data directory and --join ${quoted(address)}`,
-  );
+  say('start all servers with the same --cluster, the others with empty data directories');
+  say(`or run ${id} alone: ${start} --listen HOST:PORT`);
 }
 
 /** As `failed`, but damage means that a check has found a fault. */

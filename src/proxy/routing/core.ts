@@ -378,7 +378,7 @@ function describe(state: ProxyState, pending: Pending, reason: Reason): string {
     case 'SHUTTING_DOWN':
       return 'this proxy is shutting down; nothing was applied';
     case 'NO_CHAIN':
-      return 'the chain has no serving member: add one with `keychaindb chain add`, or start a node with --join';
+      return 'the chain has no serving member: `keychaindb status` says why, and what to do';
     case 'NOT_SERVING':
       return `${whyParked(state)} (${attempts}); nothing was applied`;
     default:

@@ -123,7 +123,11 @@ export class CoordinatorRole {
       watchCoordinatorStore(folder, raft, keeper, host),
       ...(config.node === undefined ? [keepAddresses(folder, host)] : []),
       host.directories.watch(dataDir, () => {
-        const message = `the files of ${id} in ${dataDir} are deleted, or their disk is gone: it votes on until it ends, and can't start again. Replace it while it runs: start another one under a new --id with --join, then ${commandLine(['cluster', 'remove'], [id])}`;
+        const remedy =
+          config.coordinator?.cluster === undefined
+            ? `It can't start again. Replace it while it runs: start another one under a new --id with --join, then ${commandLine(['cluster', 'remove'], [id])}`
+            : 'Restart it while a majority of the other servers runs, and it gets a new vote';
+        const message = `the files of ${id} in ${dataDir} are deleted, or their disk is gone: it votes on until it ends. ${remedy}`;
         log.error({ reason: 'CORRUPT' }, message);
       }),
     ];

@@ -33,7 +33,7 @@ import type { Store } from '../../log/open-log.js';
 import { everyoneIn, isFullMember, memberOf, processIn, servesIn } from '../../model/view.js';
 import type { Method } from '../../rpc/method.js';
 import type { Span } from '../../telemetry/span.js';
-import { describeEviction } from '../../telemetry/view-spans.js';
+import { describeEviction, describeRole } from '../../telemetry/view-spans.js';
 import type { NodeConfig, ServerConfig } from '../config.js';
 import { type Host, verbsOf } from '../host.js';
 import { type AcceptsCluster, keepAddresses, ownCoordinators } from '../stored-cluster.js';
@@ -373,7 +373,7 @@ export class NodeRole {
       log.warn('this replica is behind: members answer its reads');
     if (event.type === 'Activated') {
       const { epoch, position, role } = placeIn(event.view, self);
-      log.info({ epoch, position, role }, `takes part in epoch ${epoch} as ${role}`);
+      log.info({ epoch, position, role }, `epoch ${epoch}: this node ${describeRole(role)}`);
     }
     if (event.type === 'ViewSeen') this.#viewSeen(event.view, self);
     if (event.type === 'DamageFound') {
