@@ -16,7 +16,7 @@ const sources = readdirSync(join(root, 'src'), { recursive: true, encoding: 'utf
 
 /** Folders that only decide, and the shells in the rooms that are not split yet. */
 const pureFolders =
-  /^(chain\/(ledger|protocol)|coordinator\/(registry|detector)|proxy\/routing|raft|telemetry|net\/(hpack|http2))\/|^server\/(stores\/policy|bootstrap\/(intent|joining)|recovery-plan)\.ts/;
+  /^(chain\/(ledger|protocol)|coordinator\/(registry|detector)|proxy\/routing|raft|telemetry|net\/(hpack|http2))\/|^server\/(stores\/policy|bootstrap\/(intent|joining)|recovery-plan|life)\.ts/;
 const shells =
   /^(net\/http2\/server|raft\/(runtime|peer-links|durable-record|raft)|telemetry\/(exporter|otlp|otlp-transport|log|metrics|metrics-sum|peers|service|traces|wall-time))\.ts$/;
 
@@ -115,6 +115,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
     ...rpc,
     retry,
     ...log,
+    'log/loop',
     'raft',
     'telemetry',
     'coordinator',

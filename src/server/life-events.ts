@@ -7,12 +7,14 @@ import type { QuarantinedCopy } from '../log/directory/set-aside.js';
 import type { Logger } from '../telemetry/log.js';
 import type { MetricTable } from '../telemetry/metrics.js';
 
-/* What happens to a server outside its cores. Subscribers decide by the fields; `why` is only for people. Cluster ids are hex. */
+/* What happens to a server outside the cores of its roles. Subscribers decide by the fields; `why` is only for people. Cluster ids are hex. */
 
 export type HaltCause = 'lastCopy' | 'repeated' | 'tooManyCopies' | 'noSource';
 export type DeletionCause = 'replaced' | 'noSpace';
 
 interface LifeEvents {
+  /** The phases of life.ts. `why` is the key of the transition. */
+  PhaseChanged: { from: string; to: string; why: string };
   /** `isLong`: the wait is unlikely to end by itself. */
   Waiting: { why: string; isLong: boolean };
   Founded: { clusterId: string };

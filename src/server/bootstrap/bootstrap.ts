@@ -1,3 +1,4 @@
+import { assert } from '../../base/assert.js';
 import { toHex } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { commandLine } from '../../base/shell-command.js';
@@ -8,6 +9,7 @@ import { isBlank } from '../../raft/durable-record.js';
 import type { RaftOptions } from '../../raft/runtime.js';
 import type { FreshCoordinator } from '../admission.js';
 import { verbsOf } from '../host.js';
+import type { Inspection, LifeInput } from '../life.js';
 import { adoptStored, type StoredCluster } from '../stored-cluster.js';
 import { askForPeer, findingOfUnopened, isUnreadable } from '../stores/findings.js';
 import { haltAdvice } from '../stores/keeper.js';
@@ -26,10 +28,11 @@ import {
 } from './inspect.js';
 import { coordinatorsMax } from './intent.js';
 import { serverOf } from './joining.js';
-import { replaceVote } from './lost-vote.js';
-import { joinAsOrdered } from './ordered-join.js';
+import type { TakenStep } from './joining-server.js';
+import { announceLoss, giveUpVote, type LostVote, replaceVote } from './lost-vote.js';
+import { OrderedServer } from './ordered-join.js';
 import { finishMove, isGroupSuperseded, moveWitness, successorOf } from './recovery-stores.js';
-import { clusterOfSameBackup } from './restored-server.js';
+import { RestoredServer } from './restored-server.js';
 
 /** How a coordinator enters its group. */
 export interface CoordinatorPlan
@@ -52,19 +55,154 @@ interface Membership {
   readonly isSpare?: boolean;
 }
 
+/** A server that has yet to be admitted. */
+interface Ordered {
+  readonly server: OrderedServer;
+  /** host:port, from its flags. */
+  readonly named: readonly string[];
+}
+
 export interface Plan extends Membership, Pick<Found, 'node' | 'nodeDamage' | 'stored'> {}
 
-/** Brings the data directory into a state from which the roles can start. Waits for other servers if it needs them. */
-export async function bootstrap(own: Starting, found: Found): Promise<Plan> {
-  const { node, nodeDamage, stored, vote } = found;
-  const { peers } = own.host.handshake;
-  peers.restore((node ?? ('folder' in vote ? vote.folder : undefined))?.addresses ?? {});
-  if (stored?.view !== undefined) peers.expect(everyoneIn(stored.view));
-  const hasMoved = own.isServer && (await moveToOtherCluster(own, found));
-  const membership = hasMoved ? 'changed' : await membershipOf(own, found);
-  if (membership !== 'changed') return { ...membership, node, nodeDamage, stored };
-  await node?.engine.close();
-  return bootstrap(own, await inspect(own));
+/**
+ * The jobs of life.ts before the roles open. They bring the data directory into a state from which the roles can start, and hold its
+ * open stores meanwhile.
+ */
+export class Bootstrap {
+  readonly #own: Starting;
+  #inspected: Found | undefined;
+  /* The shells of the phases that poll. */
+  #restored: RestoredServer | undefined;
+  #lost: LostVote | undefined;
+  #empty: EmptyServer | undefined;
+  #ordered: Ordered | undefined;
+  /** Set when an empty server, or one with an order, has got its place. */
+  #admitted: Admitted | undefined;
+  #joined: Membership | undefined;
+
+  constructor(own: Starting) {
+    this.#own = own;
+  }
+
+  get #found(): Found {
+    assert(this.#inspected !== undefined, 'a life begins with an inspection');
+    return this.#inspected;
+  }
+
+  /** R36: also asks whether a recovery has replaced the cluster. */
+  async inspect(): Promise<LifeInput> {
+    const own = this.#own;
+    await this.#inspected?.node?.engine.close();
+    [this.#restored, this.#lost, this.#empty] = [undefined, undefined, undefined];
+    this.#inspected = await inspect(own);
+    const { node, stored, vote, restoredFrom } = this.#inspected;
+    const { peers } = own.host.handshake;
+    peers.restore((node ?? ('folder' in vote ? vote.folder : undefined))?.addresses ?? {});
+    if (stored?.view !== undefined) peers.expect(everyoneIn(stored.view));
+    let successor: Inspection['successor'];
+    if (own.isServer && stored !== undefined) {
+      if (node?.succession !== undefined) successor = 'stored';
+      else if (restoredFrom) this.#restored = new RestoredServer(own, restoredFrom);
+      else successor = await successorOf(own, stored, node);
+    }
+    const isRestored = this.#restored !== undefined;
+    if (successor === undefined && !isRestored) this.#stayInCluster();
+    const isVoteDamaged = vote.state === 'damaged';
+    return { type: 'Inspected', successor, isRestored, isVoteDamaged, isEmpty: this.#isEmpty };
+  }
+
+  /** R34: no role may dial before the process knows its cluster. */
+  #stayInCluster(): void {
+    const [{ address, dirs, host }, { stored }] = [this.#own, this.#found];
+    if (stored !== undefined) adoptStored(host.handshake.cluster, stored.clusterId, dirs.node);
+    if (address !== '') host.handshake.advertise(address);
+  }
+
+  get #isEmpty(): boolean {
+    return this.#found.vote.state !== 'member' && this.#own.host.handshake.cluster.hex === '';
+  }
+
+  async compareBackups(): Promise<LifeInput> {
+    assert(this.#restored !== undefined, 'the directory holds a backup');
+    const input = await this.#restored.attempt();
+    if (input.type === 'Admitted') this.#stayInCluster();
+    return input;
+  }
+
+  /** R36, R39. @param successor undefined: the node's store has it */
+  async move(successor: Succession | undefined): Promise<LifeInput> {
+    const { node, vote } = this.#found;
+    if (successor !== undefined) await node?.beginSuccession(Succession.encode(successor).finish());
+    await closeVote(vote);
+    if (node !== undefined) await finishMove(this.#own, node);
+    else if (successor !== undefined) await moveWitness(this.#own, successor);
+    return { type: 'Moved' };
+  }
+
+  async replaceVote(): Promise<LifeInput> {
+    this.#lost ??= await this.#loseVote();
+    const obstacle = await replaceVote(this.#own, this.#lost);
+    if (obstacle !== undefined) return obstacle;
+    await this.#inspectVote();
+    return { type: 'VoteReplaced', isEmpty: this.#isEmpty };
+  }
+
+  async #loseVote(): Promise<LostVote> {
+    const { vote, stored } = this.#found;
+    assert(vote.state === 'damaged', 'only a damaged vote is replaced');
+    const lost = { others: othersKnown(this.#own, stored), why: vote.error.message };
+    if (isUnreadable(vote.error)) await requireSource(this.#own, lost.others, vote.error);
+    announceLoss(this.#own, lost);
+    return lost;
+  }
+
+  async giveUpVote(obstacle: string): Promise<never> {
+    assert(this.#lost !== undefined, 'the vote is lost');
+    return giveUpVote(this.#own, this.#lost, obstacle);
+  }
+
+  async #inspectVote(): Promise<void> {
+    this.#inspected = { ...this.#found, vote: await inspectVote(this.#own) };
+  }
+
+  /** R35. */
+  async foundOrJoin(): Promise<LifeInput> {
+    if (this.#empty === undefined) {
+      const { vote } = this.#found;
+      await closeVote(vote);
+      this.#empty = new EmptyServer(this.#own, 'folder' in vote ? vote.folder : undefined);
+    }
+    const outcome = await this.#empty.attempt();
+    if (outcome === 'restored') return { type: 'BackupRestored' };
+    if (typeof outcome !== 'object') return { type: 'Blocked', isLasting: outcome === 'objection' };
+    this.#admitted = outcome;
+    await this.#inspectVote();
+    return { type: 'Admitted' };
+  }
+
+  async joinAsOrdered(): Promise<LifeInput> {
+    assert(this.#ordered !== undefined, 'the plan has asked for a join');
+    const last = await this.#ordered.server.attempt();
+    if (last === undefined) return { type: 'Blocked' };
+    this.#joined = await joinedMembership(this.#own, last, this.#ordered.named);
+    return { type: 'Admitted' };
+  }
+
+  /** Undefined: the server must first join as its flags order. */
+  async plan(): Promise<Plan | undefined> {
+    const { node, nodeDamage, stored } = this.#found;
+    const membership = this.#joined ?? (await this.#membership());
+    if (!('server' in membership)) return { ...membership, node, nodeDamage, stored };
+    this.#ordered = membership;
+    return undefined;
+  }
+
+  async #membership(): Promise<Membership | Ordered> {
+    const [own, found] = [this.#own, this.#found];
+    if (own.config.coordinator === undefined) return { coordinators: own.named };
+    if (own.isAutomatic) return automaticMembership(own, found, this.#admitted);
+    return own.isServer ? orderedMembership(own, found) : separateCoordinator(own, found.vote);
+  }
 }
 
 /** The directory of the node is made or replaced last, when the coordinator of this process can be asked. */
@@ -84,49 +222,6 @@ export async function nodeFolderOf(own: Starting, plan: Plan): Promise<DataFolde
   return node ?? openFolder('node', own);
 }
 
-/** R36, R39: the cluster was recovered, or another server has restored the same backup. False: the server stays in its cluster. */
-async function moveToOtherCluster(
-  own: Starting,
-  { node, stored, vote, restoredFrom }: Found,
-): Promise<boolean> {
-  if (stored === undefined) return false;
-  if (node === undefined) {
-    const successor = await successorOf(own, stored, undefined);
-    if (successor === undefined) return false;
-    await closeVote(vote);
-    await moveWitness(own, successor);
-    return true;
-  }
-  if (node.succession === undefined) {
-    const other = await (restoredFrom
-      ? clusterOfSameBackup(own, restoredFrom)
-      : successorOf(own, stored, node));
-    if (other === undefined) return false;
-    await node.beginSuccession(Succession.encode(other).finish());
-  }
-  await closeVote(vote);
-  await finishMove(own, node);
-  return true;
-}
-
-/** 'changed': the data directory must be inspected again. */
-async function membershipOf(own: Starting, found: Found): Promise<Membership | 'changed'> {
-  const { address, config, dirs, named, host } = own;
-  const { stored } = found;
-  // R34: no role may dial before the process knows its cluster.
-  if (stored !== undefined) adoptStored(host.handshake.cluster, stored.clusterId, dirs.node);
-  if (address !== '') host.handshake.advertise(address);
-  if (config.coordinator === undefined) return { coordinators: named };
-  let { vote } = found;
-  if (vote.state === 'damaged') {
-    if (isUnreadable(vote.error)) await requireSource(own, othersKnown(own, stored), vote.error);
-    await replaceVote(own, othersKnown(own, stored), vote.error.message);
-    vote = await inspectVote(own);
-  }
-  if (own.isAutomatic) return automaticMembership(own, vote, stored);
-  return own.isServer ? orderedMembership(own, { ...found, vote }) : separateCoordinator(own, vote);
-}
-
 /** A server on a machine without its engine keeps its vote unless its data can be refilled, too. So it can move back as it was. */
 async function requireSource(
   { id, dirs, host }: Starting,
@@ -139,25 +234,17 @@ async function requireSource(
   throw new KeychainError(reason, `${message}. ${advice}`, metadata);
 }
 
-/** R35: a server with data starts without asking anybody. An empty one first founds or joins a cluster. */
+/** R35: a server that knows its cluster starts without asking anybody. */
 async function automaticMembership(
   own: Starting,
-  vote: FoundVote,
-  stored: StoredCluster | undefined,
-  admitted?: Admitted,
-): Promise<Membership | 'changed'> {
+  { vote, stored }: Found,
+  admitted: Admitted | undefined,
+): Promise<Membership> {
   const coordinators = admitted?.coordinators ?? addressesToAsk(own, stored);
   if (vote.state === 'member')
     return { coordinator: listedPlan(own, vote), coordinators: [own.address, ...coordinators] };
   await closeVote(vote);
-  if (own.host.handshake.cluster.hex === '') {
-    const result = await new EmptyServer(own, 'folder' in vote ? vote.folder : undefined).enter();
-    return result === 'restored'
-      ? 'changed'
-      : automaticMembership(own, await inspectVote(own), stored, result);
-  }
-  // A later start with `--join` would take an unused store for a coordinator.
-  // That of a witness may hold its only way to a successor.
+  // A later start with `--join` would take an unused store for a coordinator. But that of a witness may hold its way to a successor.
   const hasContact = 'folder' in vote && vote.folder.contact !== undefined;
   if (!hasContact) await own.keeper.dropUnusedVote(own.dirs.coordinator);
   return { coordinators, isSpare: (admitted ?? stored)?.isSpare ?? false };
@@ -190,7 +277,7 @@ function addressesToAsk(
 }
 
 /** A server with `--initial-cluster` or `--join` goes on with its vote, founds the cluster, or asks to be admitted. */
-async function orderedMembership(own: Starting, found: Found): Promise<Membership> {
+async function orderedMembership(own: Starting, found: Found): Promise<Membership | Ordered> {
   const { id, replaces, dirs } = own;
   const { node, stored, vote } = found;
   const isSuperseded =
@@ -226,8 +313,18 @@ async function orderedMembership(own: Starting, found: Found): Promise<Membershi
     if (isSpare || stored.coordinators.length >= coordinatorsMax)
       return { coordinators: known, isSpare };
   }
-  const { name, coordinators, isSpare } = await joinAsOrdered(own, known, stored !== undefined);
-  if (name !== undefined) return voting(own, await openVote({ ...own, id: name }), coordinators);
+  return { server: new OrderedServer(own, known, stored !== undefined), named };
+}
+
+async function joinedMembership(
+  own: Starting,
+  last: TakenStep,
+  named: readonly string[],
+): Promise<Membership> {
+  const { coordinators } = last;
+  if (last.type === 'addCoordinator')
+    return voting(own, await openVote({ ...own, id: last.name }), coordinators);
+  const isSpare = 'isSpare' in last && last.isSpare;
   // The group may still list the former addresses of coordinators that have just moved.
   return {
     coordinators: [...coordinators, ...(isSpare ? othersKnown({ ...own, named }) : [])],

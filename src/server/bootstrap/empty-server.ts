@@ -4,6 +4,7 @@ import { KeychainError } from '../../base/errors.js';
 import { CoordinatorService } from '../../gen/keychaindb/v1/coordinator.js';
 import { type MeetRequest, type MeetResponse, RaftService } from '../../gen/keychaindb/v1/raft.js';
 import type { Caller, DataFolder, Founding } from '../../log/directory/data-folder.js';
+import type { Listener } from '../../net/http/endpoint.js';
 import { type Method, unary } from '../../rpc/method.js';
 import { TransportError } from '../../rpc/network.js';
 import { retriedVerbs } from '../../rpc/retry/cluster-verbs.js';
@@ -12,15 +13,12 @@ import { listenForProbes, peerRefusals, WaitReason } from '../waiting.js';
 import { type FoundingStep, foundingStep, inOrder, listText } from './founding.js';
 import { openFolder, type Starting } from './inspect.js';
 import { coordinatorsMax } from './intent.js';
-import { storeVote, takeJoiningStep } from './joining-server.js';
+import { Join, storeVote } from './joining-server.js';
 
 /** Milliseconds that a named server may take to answer. */
 export const meetMs = 1_500;
 /** Milliseconds without a call of a member before a server founds. Members dial again at each heartbeat. */
 const quietMs = 2_000;
-/** Mean milliseconds between two surveys, and the pause after `beforeFounding` has said no. */
-const pauseMs = 200;
-const objectionMs = 2_000;
 const callersMax = 8;
 
 /** How the wait of an empty server ends. Its data directory says the rest. */
@@ -29,6 +27,9 @@ export interface Admitted {
   readonly coordinators: readonly string[];
   readonly isSpare: boolean;
 }
+
+/** `restored`: `beforeFounding` has filled the data directory. `objection`: it has said no. Undefined: the server is still empty. */
+type Outcome = Admitted | 'restored' | 'objection' | undefined;
 
 function memberAnswer(id: string, clusterId: string): MeetResponse {
   return { id, clusterId, list: '', token: '', pledge: '' };
@@ -55,6 +56,7 @@ export class EmptyServer {
   /** Callers that the list lacks. Their silence proves nothing, since the network may have failed. */
   #unlisted: readonly Caller[];
   #storedUnlisted: readonly Caller[];
+  #listeners: readonly (Listener | undefined)[] | undefined;
   #listensSince = 0;
   #lastCall: { readonly caller: Caller; readonly at: number } | undefined;
 
@@ -67,27 +69,30 @@ export class EmptyServer {
     this.#storedUnlisted = this.#unlisted;
   }
 
-  /** 'restored': `beforeFounding` has filled the data directory. */
-  async enter(): Promise<Admitted | 'restored'> {
+  /** Surveys the list, and takes one step. The server listens from its first attempt until its last one. */
+  async attempt(): Promise<Outcome> {
+    this.#listeners ??= await this.#listen();
+    let isLast = true;
+    try {
+      await this.#reviewCallers();
+      const outcome = await this.#take(await this.#survey());
+      isLast = outcome !== undefined && outcome !== 'objection';
+      return outcome;
+    } finally {
+      if (isLast) await Promise.all(this.#listeners.map((listener) => listener?.close()));
+    }
+  }
+
+  async #listen(): Promise<readonly (Listener | undefined)[]> {
     const { id, listen, probes: at, config, host } = this.#server;
-    const { clock, random } = host;
     const probes = at && (await listenForProbes(at, this.#reason, host));
     // R10: until the former process counts as silent, an open port would vouch for its lost store.
-    await pause(clock, config.timing.detectionMs);
+    await pause(host.clock, config.timing.detectionMs);
     const refusals = peerRefusals(id, (caller) => this.#calledBy(caller));
     const methods = [...refusals, unary(RaftService.meet, () => this.#answer())];
     const peers = await host.listen({ address: listen, flag: '--peer-listen', methods });
-    this.#listensSince = clock.monotonic();
-    try {
-      for (;;) {
-        await this.#reviewCallers();
-        const result = await this.#take(await this.#survey());
-        if (result !== undefined) return result;
-        await pause(clock, pauseMs * (0.5 + random.float()));
-      }
-    } finally {
-      await Promise.all([peers.close(), probes?.close()]);
-    }
+    this.#listensSince = host.clock.monotonic();
+    return [peers, probes];
   }
 
   #calledBy(caller: Caller): void {
@@ -149,7 +154,7 @@ export class EmptyServer {
     return isStale ? { type: 'wait', why: 'the other servers answer slowly' } : step;
   }
 
-  async #take(step: FoundingStep): Promise<Admitted | 'restored' | undefined> {
+  async #take(step: FoundingStep): Promise<Outcome> {
     switch (step.type) {
       case 'wait':
         this.#reason.set(step.why);
@@ -168,15 +173,16 @@ export class EmptyServer {
     }
   }
 
-  async #drawToken(isFirst: boolean): Promise<'restored' | undefined> {
+  async #drawToken(isFirst: boolean): Promise<Outcome> {
     const { config } = this.#server;
     const verdict =
       this.#founding === undefined ? await config.coordinator?.beforeFounding?.(isFirst) : 'found';
     if (verdict === 'restored') return verdict;
     if (typeof verdict === 'object') {
       this.#reason.set(verdict.wait);
-      await pause(this.#host.clock, objectionMs);
-    } else await this.#store({ token: toHex(this.#host.random.bytes(16)) });
+      return 'objection';
+    }
+    await this.#store({ token: toHex(this.#host.random.bytes(16)) });
     return undefined;
   }
 
@@ -197,7 +203,7 @@ export class EmptyServer {
     const clusterId = Buffer.from(join.clusterId, 'hex');
     const { clock, network, handshake } = this.#host;
     const verbs = retriedVerbs({ addresses, clock, network, cluster: () => clusterId });
-    const step = await takeJoiningStep(this.#server, verbs);
+    const step = await new Join(this.#server).tryStep(verbs);
     const advice =
       loneWitness === undefined
         ? ''

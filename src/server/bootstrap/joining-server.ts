@@ -1,26 +1,30 @@
 import { combineLatest, type Observable, takeWhile } from 'rxjs';
-import { pause } from '../../base/clock.js';
-import { KeychainError } from '../../base/errors.js';
+import { isUnanswered, KeychainError } from '../../base/errors.js';
 import { decodeRegistry } from '../../coordinator/registry/registry-state.js';
 import type { CoordinatorHandle } from '../../coordinator/runtime.js';
 import { isVoter } from '../../raft/group.js';
 import type { RaftHandle } from '../../raft/runtime.js';
 import type { ClusterVerbs } from '../../rpc/retry/cluster-verbs.js';
 import { verbsOf } from '../host.js';
+import type { LifeInput } from '../life.js';
 import { probeOwnAddress } from '../reachable.js';
 import { WaitReason } from '../waiting.js';
 import { openFolder, type Starting } from './inspect.js';
 import { coordinatorsMax } from './intent.js';
-import { type ClusterFacts, type Joiner, type JoiningStep, joiningStep } from './joining.js';
+import { type ClusterFacts, type JoiningStep, joiningStep, type Order } from './joining.js';
 
-/* The shell of joining.ts for `--cluster`: it asks the cluster, and carries the steps out. */
+/*
+ * The one shell of joining.ts: it asks the cluster, and carries the steps out. The intent decides which calls it may use.
+ *
+ * With `--cluster` it reads the coordinators' state. A process with an order (`--join`, `--replace`, or a damaged coordinator) may know
+ * only an address for clients, or a coordinator of 0.1.0. So it uses the status calls, which do not list the names of removed
+ * coordinators. It learns those from refusals, and admission.ts checks a name again before it votes.
+ */
 
-/** Milliseconds that one request to the cluster may take. */
+/** Milliseconds that one request to the cluster may take: with `--cluster`, with an order, and at the own coordinator. */
 const askMs = 4_000;
-/** Milliseconds between two tries of a server that runs. */
-const pauseMs = 250;
-/** Milliseconds between two looks for a free vote. */
-const freeVoteMs = 1_000;
+export const orderedAskMs = 10_000;
+const localAskMs = 250;
 
 /** The roles of a server that has started. */
 export interface RunningRoles {
@@ -40,89 +44,148 @@ export interface RunningRoles {
   isStopping(): boolean;
 }
 
-/** Returns the step that was taken, with host:port of the coordinators. Never rejects: a refusal is a reason to wait. */
-export async function takeJoiningStep(
-  server: Starting,
-  admin: ClusterVerbs,
-  roles?: Pick<RunningRoles, 'node' | 'coordinator'> & {
-    isOver(): boolean;
-    /** Any other step is not taken. */
-    readonly only?: readonly JoiningStep['type'][];
-  },
-): Promise<JoiningStep & { readonly coordinators: readonly string[] }> {
-  const id = roles?.node.id ?? server.id;
-  const coordinator = roles?.coordinator?.id;
-  const isRunning = roles !== undefined;
-  try {
-    const facts = (await localFacts(roles?.coordinator)) ?? (await askFacts(admin));
-    const own = { ...joinerOf(server), id, isRunning, coordinator };
-    const step = joiningStep(own, facts);
-    const coordinators = facts.group.members.map((member) => member.address);
-    if (roles?.isOver() === true || roles?.only?.includes(step.type) === false)
-      return { type: 'wait', why: '', coordinators };
-    if (isRunning ? step.type === 'addCoordinator' : step.type !== 'wait') {
-      const answering = facts.group.members.filter((member) =>
-        facts.coordinators.some((each) => each.id === member.id && each.answered),
-      );
-      await probeOwnAddress(
-        server,
-        answering.map((member) => member.address),
-      );
+/** A step that was taken, with host:port of the coordinators. */
+export type TakenStep = JoiningStep & { readonly coordinators: readonly string[] };
+
+/** Is called before each step. False: the step is not taken, and counts as a wait. */
+type Permit = (step: JoiningStep) => boolean | Promise<boolean>;
+
+export class Join {
+  readonly #own: Starting;
+  readonly #roles: RunningRoles | undefined;
+  #order: Order | undefined;
+  /** With an order: the names that are known to be removed. */
+  readonly #removed = new Set<string>();
+
+  /** `roles` absent: they do not run yet. */
+  constructor(own: Starting, { roles, order }: { roles?: RunningRoles; order?: Order } = {}) {
+    this.#own = own;
+    this.#roles = roles;
+    this.#order = order;
+  }
+
+  /** For `--cluster`. Never rejects: a refusal is a reason to wait. */
+  tryStep(admin: ClusterVerbs, permit?: Permit): Promise<TakenStep> {
+    return this.#step(admin, permit).catch((thrown: unknown) => {
+      const { reason, message } = KeychainError.from(thrown);
+      const noMajority = `no majority of the coordinators answers (${message}). Start the other servers; if they are lost for good, run \`keychaindb recover\``;
+      return { type: 'wait', why: reason === 'NO_LEADER' ? noMajority : message, coordinators: [] };
+    });
+  }
+
+  /** For an order: takes steps until the process is admitted. Rejects with the first refusal, and can then be called again. */
+  async obey(admin: ClusterVerbs, permit?: Permit): Promise<TakenStep> {
+    for (;;) {
+      const step = await this.#step(admin, permit);
+      if (step.type === 'wait') throw new KeychainError(step.reason ?? 'MEMBER_EXISTS', step.why);
+      const addsSpare = step.type === 'addNode' && step.isSpare;
+      const hasVote = step.type === 'addCoordinator' && !this.#removed.has(step.name);
+      if (addsSpare || hasVote || step.type === 'placed') return step;
     }
-    await perform(step, own, facts, admin);
+  }
+
+  async #step(admin: ClusterVerbs, permit: Permit = () => true): Promise<TakenStep> {
+    const { address, servers: list, wantsSpare, witness, config } = this.#own;
+    const [roles, order] = [this.#roles, this.#order];
+    const facts = await (order ? this.#statusFacts(admin, order) : stateFacts(admin, roles));
+    const step = joiningStep(
+      {
+        id: this.#id,
+        address,
+        list,
+        wantsSpare,
+        witness,
+        detectionMs: config.timing.detectionMs,
+        isRunning: roles !== undefined,
+        coordinator: roles?.coordinator?.id,
+        ...(order && { order }),
+      },
+      facts,
+    );
+    const coordinators = facts.group.members.map((member) => member.address);
+    if (step.type === 'wait') return { ...step, coordinators };
+    if (!(await permit(step))) return { type: 'wait', why: '', coordinators };
+    if (order !== undefined) await this.#performOrdered(step, facts, admin, order);
+    else {
+      if (roles === undefined || step.type === 'addCoordinator')
+        await probeOwnAddress(this.#own, answeringIn(facts));
+      await this.#perform(step, facts, admin);
+    }
     return { ...step, coordinators };
-  } catch (thrown) {
-    const { reason, message } = KeychainError.from(thrown);
-    const noMajority = `no majority of the coordinators answers (${message}). Start the other servers; if they are lost for good, run \`keychaindb recover\``;
-    return { type: 'wait', why: reason === 'NO_LEADER' ? noMajority : message, coordinators: [] };
+  }
+
+  get #id(): string {
+    return this.#roles?.node.id ?? this.#own.id;
+  }
+
+  /** Makes the change in the cluster that a step asks for. Rejects with the refusal. */
+  async #perform(
+    step: JoiningStep,
+    { group, view }: ClusterFacts,
+    admin: ClusterVerbs,
+  ): Promise<void> {
+    const [id, { address, witness }] = [this.#id, this.#own];
+    if (step.type === 'removeCoordinator') await admin.removeFromCluster(step.name, askMs);
+    if (step.type === 'removeNode')
+      await admin.removeMember({ id: step.id, expectedEpoch: 0 }, askMs);
+    if (step.type === 'addNode') {
+      // Spares do not compete for places.
+      const expectedEpoch = step.isSpare ? 0 : view.epoch;
+      await admin.addMember({ id, address, spare: step.isSpare, expectedEpoch }, askMs);
+    }
+    if (step.type === 'addWitness')
+      await admin.addWitness({ id, address, zone: witness?.zone }, askMs);
+    if (step.type !== 'addCoordinator') return;
+    const isAdded = group.members.some((each) => each.id === step.name && each.address === address);
+    if (!isAdded) await admin.joinCluster(step.name, address, askMs);
+  }
+
+  /** Remembers what the status calls will not show. */
+  async #performOrdered(
+    step: JoiningStep,
+    facts: ClusterFacts,
+    admin: ClusterVerbs,
+    order: Order,
+  ): Promise<void> {
+    if (step.type === 'removeNode') this.#order = { ...order, wasSpare: step.isSpare };
+    try {
+      await this.#perform(step, facts, admin);
+      if (step.type === 'removeCoordinator') this.#removed.add(step.name);
+    } catch (thrown) {
+      // At an address for clients a spare is no operator. Its heartbeats still ask, and get the reason of any other refusal.
+      if (step.type === 'addNode' && step.isSpare && !isUnanswered(thrown)) return;
+      const { reason } = KeychainError.from(thrown);
+      if (step.type !== 'addCoordinator' || reason !== 'MEMBER_REMOVED') throw thrown;
+      this.#removed.add(step.name);
+    }
+  }
+
+  async #statusFacts(admin: ClusterVerbs, { hasData, wasSpare }: Order): Promise<ClusterFacts> {
+    // A restart must not need a leader, so it begins with the view of any coordinator.
+    const view = await admin.members(orderedAskMs, hasData && wasSpare === undefined);
+    const { members: addresses, coordinators } = await admin.status(orderedAskMs);
+    const members = Object.entries(addresses).flatMap(([id, address]) =>
+      this.#removed.has(id) ? [] : { id, address, learner: false, seen: true },
+    );
+    // A coordinator with an empty log knows no group. With its answer this server would have nobody to ask, and block all later joins.
+    if (members.length === 0) throw new KeychainError('NO_LEADER', 'no group is known yet');
+    return { group: { members, removed: [...this.#removed] }, view, nodes: [], coordinators };
   }
 }
 
-/** A process whose roles do not run yet. */
-export function joinerOf({
-  id,
-  address,
-  servers: list,
-  wantsSpare,
-  witness,
-  config,
-}: Starting): Joiner {
-  const { detectionMs } = config.timing;
-  return {
-    id,
-    address,
-    list,
-    wantsSpare,
-    witness,
-    detectionMs,
-    isRunning: false,
-    coordinator: undefined,
-  };
+/** host:port. */
+function answeringIn({ group, coordinators }: ClusterFacts): readonly string[] {
+  return group.members.flatMap(({ id, address }) =>
+    coordinators.some((each) => each.id === id && each.answered) ? address : [],
+  );
 }
 
-/** Makes the change in the cluster that a step asks for. Rejects with the refusal. */
-export async function perform(
-  step: JoiningStep,
-  { id, address, witness }: Pick<Joiner, 'id' | 'address' | 'witness'>,
-  { group, view }: ClusterFacts,
+async function stateFacts(
   admin: ClusterVerbs,
-): Promise<void> {
-  if (step.type === 'removeCoordinator') await admin.removeFromCluster(step.name, askMs);
-  if (step.type === 'removeNode')
-    await admin.removeMember({ id: step.id, expectedEpoch: 0 }, askMs);
-  if (step.type === 'addNode') {
-    // Spares do not compete for places.
-    const expectedEpoch = step.isSpare ? 0 : view.epoch;
-    await admin.addMember({ id, address, spare: step.isSpare, expectedEpoch }, askMs);
-  }
-  if (step.type === 'addWitness')
-    await admin.addWitness({ id, address, zone: witness?.zone }, askMs);
-  if (step.type !== 'addCoordinator') return;
-  const isAdded = group.members.some((each) => each.id === step.name && each.address === address);
-  if (!isAdded) await admin.joinCluster(step.name, address, askMs);
-}
-
-async function askFacts(admin: ClusterVerbs): Promise<ClusterFacts> {
+  roles: RunningRoles | undefined,
+): Promise<ClusterFacts> {
+  const local = await localFacts(roles?.coordinator);
+  if (local !== undefined) return local;
   const { snapshot } = await admin.snapshotCluster(askMs);
   const view = snapshot && decodeRegistry(snapshot.state).view;
   if (snapshot?.group === undefined || !view?.clusterId.byteLength)
@@ -135,65 +198,66 @@ async function askFacts(admin: ClusterVerbs): Promise<ClusterFacts> {
 /** A machine may not reach its own address from inside. A server with a coordinator replaces nobody, so it needs no signs of life. */
 async function localFacts(role: RunningRoles['coordinator']): Promise<ClusterFacts | undefined> {
   if (role?.raft.status.leader === undefined) return undefined;
-  const { type } = await role.raft.read({ timeoutMs: pauseMs });
+  const { type } = await role.raft.read({ timeoutMs: localAskMs });
   const { view } = role.coordinator;
   if (type !== 'current' || view === undefined) return undefined;
   return { group: role.raft.appliedEntry.group, view, nodes: [], coordinators: [] };
 }
 
-/**
- * Completes the membership of a server that has started from its data: it may have been removed, or lack its coordinator. This runs once
- * for each start, so it undoes no later removal. If the roles must restart, returns what is to be done while their stores are closed.
- */
-export async function completeMembership(
-  server: Starting,
-  roles: RunningRoles,
-): Promise<(() => Promise<void>) | undefined> {
-  const { id, address, dirs, host } = server;
-  const { clock, handshake, life$ } = host;
-  const others = [...server.named, ...roles.coordinators].filter((at) => at !== address);
-  const addresses = [...new Set(others), ...(roles.coordinator === undefined ? [] : [address])];
-  const admin = verbsOf(addresses, host);
-  const reason = new WaitReason(id, host);
-  const wasMember = watchMembership(roles);
-  const isOver = (): boolean => roles.isStopping() || wasMember();
-  for (; !isOver(); await pause(clock, pauseMs)) {
-    // R34: a foreign cluster would answer a server that does not know its cluster yet.
-    if (handshake.cluster.hex === '') continue;
-    const step = await takeJoiningStep(server, admin, { ...roles, isOver });
-    if (step.type === 'placed') break;
-    if (step.type === 'wait' && !isOver()) reason.set(step.why);
-    if (step.type === 'addCoordinator') return () => storeVote(server, step.name);
-    if (step.type === 'dropVote') {
-      life$.next({ type: 'VoteLost', coordinator: roles.coordinator?.id ?? id, cause: 'removed' });
-      return () => server.keeper.resetVote(dirs.coordinator);
-    }
+const blocked = { type: 'Blocked' } as const;
+
+/** R35: the jobs of a server with `--cluster` whose roles run. */
+export class RunningJoin {
+  readonly #own: Starting;
+  readonly #roles: RunningRoles;
+  readonly #join: Join;
+  readonly #admin: ClusterVerbs;
+  readonly #reason: WaitReason;
+  readonly #wasMember: () => boolean;
+
+  constructor(own: Starting, roles: RunningRoles) {
+    const { id, address, named, host } = own;
+    const others = new Set([...named, ...roles.coordinators].filter((at) => at !== address));
+    this.#own = own;
+    this.#roles = roles;
+    this.#join = new Join(own, { roles });
+    this.#admin = verbsOf([...others, ...(roles.coordinator === undefined ? [] : [address])], host);
+    this.#reason = new WaitReason(id, host);
+    this.#wasMember = watchMembership(roles);
   }
-  return undefined;
+
+  /** The server may have been removed, or lack its coordinator. It is placed once for each start, so this undoes no later removal. */
+  async completeMembership(): Promise<LifeInput> {
+    const { id, host } = this.#own;
+    const { coordinator, isStopping } = this.#roles;
+    const placed = { type: 'Placed', hasVote: coordinator !== undefined } as const;
+    if (this.#wasMember()) return placed;
+    // R34: a foreign cluster would answer a server that does not know its cluster yet.
+    if (host.handshake.cluster.hex === '') return blocked;
+    const mayGoOn = (): boolean => !isStopping() && !this.#wasMember();
+    const step = await this.#join.tryStep(this.#admin, mayGoOn);
+    if (step.type === 'placed') return placed;
+    if (step.type === 'wait' && mayGoOn()) this.#reason.set(step.why);
+    if (step.type !== 'dropVote') return afterStep(step);
+    host.life$.next({ type: 'VoteLost', coordinator: coordinator?.id ?? id, cause: 'removed' });
+    return { type: 'RestartNeeded', restart: { type: 'voteLost', cause: 'removed' } };
+  }
+
+  /** A full member takes a vote that has become free. A server that does not serve takes no step, so a removal holds. */
+  async takeFreeVote(): Promise<LifeInput> {
+    const { node, isStopping } = this.#roles;
+    // A join whose answer was lost has left a learner at this address.
+    const others = node.announced.filter((at) => at !== this.#own.address);
+    if (others.length >= coordinatorsMax || !node.isFullMember) return blocked;
+    const isForVote = ({ type }: JoiningStep): boolean =>
+      !isStopping() && (type === 'removeCoordinator' || type === 'addCoordinator');
+    return afterStep(await this.#join.tryStep(verbsOf(others, this.#own.host), isForVote));
+  }
 }
 
-/**
- * A full member without a vote takes one that becomes free. Resolves when the roles must restart for it, or stop anyway. A server that
- * does not serve takes no step, so a removal holds.
- */
-export async function takeFreeVote(
-  server: Starting,
-  roles: RunningRoles,
-): Promise<(() => Promise<void>) | undefined> {
-  const { node, isStopping } = roles;
-  for (; !isStopping(); await pause(server.host.clock, freeVoteMs)) {
-    // A join whose answer was lost has left a learner at this address.
-    const others = node.announced.filter((at) => at !== joinerOf(server).address);
-    if (others.length >= coordinatorsMax || !node.isFullMember) continue;
-    const admin = verbsOf(others, server.host);
-    const step = await takeJoiningStep(server, admin, {
-      ...roles,
-      isOver: isStopping,
-      only: ['removeCoordinator', 'addCoordinator'],
-    });
-    if (step.type === 'addCoordinator') return () => storeVote(server, step.name);
-  }
-  return undefined;
+function afterStep(step: JoiningStep): LifeInput {
+  if (step.type !== 'addCoordinator') return blocked;
+  return { type: 'RestartNeeded', restart: { type: 'voteAdded', name: step.name } };
 }
 
 /** Has the server served and voted since its start? An operator may remove it then, before the next poll sees it in its place. */

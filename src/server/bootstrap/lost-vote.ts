@@ -1,4 +1,3 @@
-import { pause } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
 import { commandLine } from '../../base/shell-command.js';
 import type { ClusterStatusResponse } from '../../gen/keychaindb/v1/coordinator.js';
@@ -8,8 +7,9 @@ import { recordSponsor } from '../../raft/durable-record.js';
 import { askStatus } from '../admission.js';
 import type { Host } from '../host.js';
 import { verbsOf } from '../host.js';
+import type { LifeInput } from '../life.js';
 import type { Starting } from './inspect.js';
-import { OrderedJoin } from './ordered-join.js';
+import { Join } from './joining-server.js';
 
 /*
  * Replaces the store of a coordinator that is damaged or rolled back, before it starts. It has lost votes and acknowledged entries, so it
@@ -18,38 +18,43 @@ import { OrderedJoin } from './ordered-join.js';
  * becomes its sponsor (src/raft/state.ts).
  */
 
-/** Milliseconds that the coordinators may take to answer, and the pause before they are asked again. */
+/** Milliseconds that the coordinators may take to answer, and each one with its own status. */
 const askMs = 5_000;
-const pauseMs = 500;
-/** Milliseconds for which a damaged coordinator waits for the others. Then the process exits, and tries again at its next start. */
-const waitMsMax = 60_000;
+const statusMs = 1_000;
 
-/**
- * Rejects with CORRUPT if the other coordinators can't refill the store.
- * @param others host:port of coordinators, or of servers that know them
- */
+export interface LostVote {
+  /** host:port of coordinators, or of servers that know them. */
+  readonly others: readonly string[];
+  readonly why: string;
+}
+
+/** Reports the loss. Throws CORRUPT if no other coordinator is known. */
+export function announceLoss(own: Starting, lost: LostVote): void {
+  const { life$ } = own.host;
+  life$.next({ type: 'StoreRefused', role: 'coordinator', fault: 'damaged' });
+  if (lost.others.length === 0) giveUpVote(own, lost, 'no other one is known');
+  life$.next({ type: 'VoteLost', coordinator: own.id, cause: 'damaged', why: lost.why });
+}
+
+/** Makes one attempt. Returns the obstacle; undefined: the store is replaced. */
 export async function replaceVote(
   own: Starting,
-  others: readonly string[],
-  why: string,
-): Promise<void> {
-  const { clock, life$ } = own.host;
-  const halt = (obstacle: string): never => {
-    life$.next({ type: 'Halted', cause: 'lastCoordinator' });
-    throw lastCoordinatorError(own, why, obstacle);
-  };
-  life$.next({ type: 'StoreRefused', role: 'coordinator', fault: 'damaged' });
-  if (others.length === 0) halt('no other one is known');
-  life$.next({ type: 'VoteLost', coordinator: own.id, cause: 'damaged', why });
-  for (const deadline = clock.monotonic() + waitMsMax; ; await pause(clock, pauseMs)) {
-    try {
-      return await own.keeper.resetVote(own.dirs.coordinator, await rejoin(own, others, why));
-    } catch (thrown) {
-      const { reason, message } = KeychainError.from(thrown);
-      const isFinal = reason === 'MEMBER_NOT_FOUND' || reason === 'MEMBER_EXISTS';
-      if (isFinal || clock.monotonic() > deadline) halt(message);
-    }
+  { others, why }: LostVote,
+): Promise<LifeInput | undefined> {
+  try {
+    await own.keeper.resetVote(own.dirs.coordinator, await rejoin(own, others, why));
+    return undefined;
+  } catch (thrown) {
+    const { reason, message } = KeychainError.from(thrown);
+    const isLasting = reason === 'MEMBER_NOT_FOUND' || reason === 'MEMBER_EXISTS';
+    return { type: 'Blocked', why: message, isLasting };
   }
+}
+
+/** Throws CORRUPT: the other coordinators can't refill the store. */
+export function giveUpVote(own: Starting, { why }: LostVote, obstacle: string): never {
+  own.host.life$.next({ type: 'Halted', cause: 'lastCoordinator' });
+  throw lastCoordinatorError(own, why, obstacle);
 }
 
 /** Returns the records of the new store. A later call completes the work of one that was interrupted. */
@@ -75,14 +80,15 @@ async function rejoin(
   await admin.members(askMs);
   // With `--cluster` a server without a vote takes the joining steps at each start.
   if (own.isAutomatic) return quarantine().then(() => []);
-  const join = new OrderedJoin(own, { replaces: undefined, hasData: false, isVoteOnly: true });
-  const { name = id } = await join.run(admin, async ({ type }) => {
+  const order = { replaces: undefined, hasData: false, isVoteOnly: true };
+  const last = await new Join(own, { order }).obey(admin, async ({ type }) => {
     if (type === 'removeCoordinator') await quarantine();
     // The copy shows that this process has removed the coordinator, and not an operator.
     else if ((await host.directories.copiesIn(dirs.coordinator)).length === 0)
       throw new KeychainError('MEMBER_NOT_FOUND', `the group has no member at ${address}`);
+    return true;
   });
-  return [identityOf(name)];
+  return [identityOf(last.type === 'addCoordinator' ? last.name : id)];
 }
 
 /** The answers of the coordinators that know a group. */
@@ -91,7 +97,7 @@ async function statusesAt(
   host: Host,
 ): Promise<ClusterStatusResponse[]> {
   const ask = askStatus(host.network);
-  const asked = await Promise.allSettled(addresses.map((address) => ask(address, 2 * pauseMs)));
+  const asked = await Promise.allSettled(addresses.map((address) => ask(address, statusMs)));
   const answers = asked.flatMap((each) => (each.status === 'fulfilled' ? each.value : []));
   return answers.filter(({ coordinators }) => coordinators.length > 0);
 }

@@ -1,5 +1,4 @@
 import { toHex } from '../../base/bytes.js';
-import { pause } from '../../base/clock.js';
 import { isUnanswered, KeychainError } from '../../base/errors.js';
 import { CoordinatorService } from '../../gen/keychaindb/v1/coordinator.js';
 import type { ClusterVerbs } from '../../rpc/retry/cluster-verbs.js';
@@ -8,117 +7,54 @@ import { type Host, verbsOf } from '../host.js';
 import { checkReachable } from '../reachable.js';
 import { WaitReason } from '../waiting.js';
 import type { Starting } from './inspect.js';
-import { type ClusterFacts, type JoiningStep, joiningStep, type Order } from './joining.js';
-import { joinerOf, perform } from './joining-server.js';
+import { Join, orderedAskMs, type TakenStep } from './joining-server.js';
 
-/*
- * The shell of joining.ts for `--join` and `--replace`, and for a damaged coordinator without `--cluster`.
- *
- * `--join` may name an address for clients, or a coordinator of 0.1.0. So these processes use only the status calls, which do not list the
- * names of removed coordinators. They learn those from refusals, and admission.ts checks a name again before it votes.
- */
-
-/** Milliseconds that one request to the cluster may take, and the pause before it is sent again. */
-const tryMs = 10_000;
-const pauseMs = 500;
 /** Milliseconds that a named server may take to say which cluster it belongs to. */
 const findMs = 1_500;
 
-export interface Joined {
-  /** The name of the new coordinator; undefined: there are enough, or the server is a spare. */
-  readonly name: string | undefined;
-  readonly coordinators: readonly string[];
-  readonly isSpare: boolean;
-}
+/** A server with `--join` or `--replace`, until the running cluster has admitted it. */
+export class OrderedServer {
+  readonly #own: Starting;
+  readonly #addresses: readonly string[];
+  readonly #hasData: boolean;
+  readonly #admin: ClusterVerbs;
+  readonly #join: Join;
+  readonly #reason: WaitReason;
 
-/** Asks until the running cluster has admitted this server. Rejects with a refusal that lasts. */
-export async function joinAsOrdered(
-  own: Starting,
-  addresses: readonly string[],
-  hasData: boolean,
-): Promise<Joined> {
-  const { id, address, named, replaces, host } = own;
-  const { clock, handshake } = host;
-  if (replaces !== undefined && named.every((each) => each === address)) {
-    const message = `--replace needs a running server to ask, and no other one is named: start ${id} with --join and the other servers, without --initial-cluster`;
-    throw new KeychainError('BAD_REQUEST', message);
+  /** Throws BAD_REQUEST if there is nobody to ask. */
+  constructor(own: Starting, addresses: readonly string[], hasData: boolean) {
+    const { id, address, named, replaces, host } = own;
+    if (replaces !== undefined && named.every((each) => each === address)) {
+      const message = `--replace needs a running server to ask, and no other one is named: start ${id} with --join and the other servers, without --initial-cluster`;
+      throw new KeychainError('BAD_REQUEST', message);
+    }
+    this.#own = own;
+    this.#addresses = addresses;
+    this.#hasData = hasData;
+    this.#admin = verbsOf(addresses, host);
+    this.#join = new Join(own, { order: { replaces, hasData } });
+    this.#reason = new WaitReason(id, host);
   }
-  const admin = verbsOf(addresses, host);
-  const join = new OrderedJoin(own, { replaces, hasData });
-  const reason = new WaitReason(id, host);
-  for (; ; await pause(clock, pauseMs)) {
+
+  /** Returns the last step; undefined: it is not admitted yet. Rejects with a refusal that lasts. */
+  async attempt(): Promise<TakenStep | undefined> {
+    const { address, host } = this.#own;
+    const { cluster } = host.handshake;
     try {
-      if (handshake.cluster.hex === '') handshake.cluster.adopt(await clusterAt(addresses, host));
-      if (!hasData) {
-        const { members } = await admin.status(tryMs, true);
-        await checkReachable(
-          own,
-          Object.values(members).filter((at) => at !== address),
-        );
+      if (cluster.hex === '') cluster.adopt(await clusterAt(this.#addresses, host));
+      if (!this.#hasData) {
+        const { members } = await this.#admin.status(orderedAskMs, true);
+        const others = Object.values(members).filter((at) => at !== address);
+        await checkReachable(this.#own, others);
       }
-      return await join.run(admin);
+      return await this.#join.obey(this.#admin);
     } catch (thrown) {
       const error = KeychainError.from(thrown);
       if (!isUnanswered(error) && !['MEMBER_BEHIND', 'STALE_EPOCH'].includes(error.reason))
         throw error;
-      reason.set(`not admitted yet: ${error.message}`);
+      this.#reason.set(`not admitted yet: ${error.message}`);
+      return undefined;
     }
-  }
-}
-
-export class OrderedJoin {
-  readonly #own: Starting;
-  #order: Order;
-  readonly #removed = new Set<string>();
-
-  constructor(own: Starting, order: Order) {
-    this.#own = own;
-    this.#order = order;
-  }
-
-  /** Takes steps until the process is admitted. Rejects with the first refusal, and can then be called again. */
-  async run(admin: ClusterVerbs, before?: (step: JoiningStep) => Promise<void>): Promise<Joined> {
-    for (;;) {
-      const facts = await this.#facts(admin);
-      const step = joiningStep({ ...joinerOf(this.#own), order: this.#order }, facts);
-      if (step.type === 'wait') throw new KeychainError(step.reason ?? 'MEMBER_EXISTS', step.why);
-      await before?.(step);
-      const coordinators = facts.group.members.map(({ address }) => address);
-      if (!(await this.#take(step, facts, admin))) continue;
-      const name = step.type === 'addCoordinator' ? step.name : undefined;
-      return { name, coordinators, isSpare: 'isSpare' in step && step.isSpare };
-    }
-  }
-
-  /** True: it was the last step. */
-  async #take(step: JoiningStep, facts: ClusterFacts, admin: ClusterVerbs): Promise<boolean> {
-    const addsSpare = step.type === 'addNode' && step.isSpare;
-    if (step.type === 'removeNode') this.#order = { ...this.#order, wasSpare: step.isSpare };
-    try {
-      await perform(step, this.#own, facts, admin);
-    } catch (thrown) {
-      // At an address for clients a spare is no operator. Its heartbeats still ask, and get the reason of any other refusal.
-      const { reason } = KeychainError.from(thrown);
-      if (addsSpare && !isUnanswered(thrown)) return true;
-      if (step.type !== 'addCoordinator' || reason !== 'MEMBER_REMOVED') throw thrown;
-      this.#removed.add(step.name);
-      return false;
-    }
-    if (step.type === 'removeCoordinator') this.#removed.add(step.name);
-    return addsSpare || step.type === 'placed' || step.type === 'addCoordinator';
-  }
-
-  async #facts(admin: ClusterVerbs): Promise<ClusterFacts> {
-    const { hasData, wasSpare } = this.#order;
-    // A restart must not need a leader, so it begins with the view of any coordinator.
-    const view = await admin.members(tryMs, hasData && wasSpare === undefined);
-    const { members: addresses, coordinators } = await admin.status(tryMs);
-    const members = Object.entries(addresses).flatMap(([id, address]) =>
-      this.#removed.has(id) ? [] : { id, address, learner: false, seen: true },
-    );
-    // A coordinator with an empty log knows no group. With its answer this server would have nobody to ask, and block all later joins.
-    if (members.length === 0) throw new KeychainError('NO_LEADER', 'no group is known yet');
-    return { group: { members, removed: [...this.#removed] }, view, nodes: [], coordinators };
   }
 }
 

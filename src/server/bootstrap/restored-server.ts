@@ -1,40 +1,43 @@
-import { pause } from '../../base/clock.js';
-import { RecoveryService, type Succession } from '../../gen/keychaindb/v1/recovery.js';
+import { RecoveryService } from '../../gen/keychaindb/v1/recovery.js';
+import type { Listener } from '../../net/http/endpoint.js';
+import type { LifeInput } from '../life.js';
 import { listenForProbes, WaitReason } from '../waiting.js';
 import { meet, meetMs } from './empty-server.js';
 import { type RestoreAnswer, restoringStep } from './founding.js';
 import type { Starting } from './inspect.js';
 
-/** Milliseconds between two surveys. */
-const pauseMs = 250;
+/** R39: the shell of `restoringStep`. The server does not answer its peers meanwhile, so that those behind it in the list wait. */
+export class RestoredServer {
+  readonly #own: Starting;
+  readonly #restoredFrom: string;
+  readonly #reason: WaitReason;
+  #probes: Listener | undefined;
 
-/**
- * R39: the shell of `restoringStep`. Resolves with the cluster that this server must join; undefined: its own restored data begins one.
- * Meanwhile it does not answer its peers, so that the servers behind it in the list wait.
- */
-export async function clusterOfSameBackup(
-  own: Starting,
-  restoredFrom: string,
-): Promise<Succession | undefined> {
-  const { id, servers: list, host } = own;
-  const others = [...list].filter(([named]) => named !== id);
-  const survey = async (): Promise<ReturnType<typeof restoringStep>> => {
-    const asked = others.map(async ([named, at]) => [named, await ask(named, at, own)] as const);
-    return restoringStep({ id, list, restoredFrom, answers: new Map(await Promise.all(asked)) });
-  };
-  let step = await survey();
-  if (step.type === 'wait') {
-    const reason = new WaitReason(id, host);
-    const probes = own.probes && (await listenForProbes(own.probes, reason, host));
-    for (; step.type === 'wait'; step = await survey()) {
-      reason.set(step.why);
-      await pause(host.clock, pauseMs);
-    }
-    await probes?.close();
+  constructor(own: Starting, restoredFrom: string) {
+    this.#own = own;
+    this.#restoredFrom = restoredFrom;
+    this.#reason = new WaitReason(own.id, own.host);
   }
-  return step.type === 'join'
-    ? { view: step.view, addresses: [step.address], group: undefined }
-    : undefined;
+
+  /** Admitted: its own restored data begins a cluster. */
+  async attempt(): Promise<LifeInput> {
+    const { id, servers: list, probes, host } = this.#own;
+    const others = [...list].filter(([named]) => named !== id);
+    const asked = others.map(
+      async ([named, at]) => [named, await ask(named, at, this.#own)] as const,
+    );
+    const answers = new Map(await Promise.all(asked));
+    const step = restoringStep({ id, list, restoredFrom: this.#restoredFrom, answers });
+    if (step.type === 'wait') {
+      this.#probes ??= probes && (await listenForProbes(probes, this.#reason, host));
+      this.#reason.set(step.why);
+      return { type: 'Blocked' };
+    }
+    await this.#probes?.close();
+    if (step.type === 'begin') return { type: 'Admitted' };
+    const successor = { view: step.view, addresses: [step.address], group: undefined };
+    return { type: 'SameBackupFound', successor };
+  }
 }
 
 async function ask(id: string, address: string, { host }: Starting): Promise<RestoreAnswer> {

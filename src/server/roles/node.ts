@@ -29,6 +29,7 @@ import type { LogPosition } from '../../gen/keychaindb/v1/kv.js';
 import type { DescribeResponse } from '../../gen/keychaindb/v1/server.js';
 import type { GetTraceRequest } from '../../gen/keychaindb/v1/telemetry.js';
 import { type DataFolder, formatOfRecords } from '../../log/directory/data-folder.js';
+import type { QuarantinedCopy } from '../../log/directory/set-aside.js';
 import type { Store } from '../../log/open-log.js';
 import { everyoneIn, isFullMember, memberOf, processIn, servesIn } from '../../model/view.js';
 import type { Method } from '../../rpc/method.js';
@@ -36,6 +37,7 @@ import type { Span } from '../../telemetry/span.js';
 import { describeEviction, describeRole } from '../../telemetry/view-spans.js';
 import type { NodeConfig, ServerConfig } from '../config.js';
 import { type Host, verbsOf } from '../host.js';
+import type { Restart } from '../life.js';
 import { type AcceptsCluster, keepAddresses, ownCoordinators } from '../stored-cluster.js';
 import type { StoreKeeper } from '../stores/keeper.js';
 import { NodeStore } from '../stores/node-store.js';
@@ -55,8 +57,7 @@ export interface NodePlan extends NodeConfig {
   readonly accepts: AcceptsCluster;
   readonly keeper: StoreKeeper;
   readonly life: NonNullable<NodeOptions['life']>;
-  /** Stops all roles, calls `between` when their stores are closed, and starts them again. */
-  restart(between: () => Promise<void>): void;
+  restart(restart: Restart): void;
 }
 
 /** One chain node: one incarnation after the other, on one store. Until the first one runs, its methods answer NOT_SERVING. */
@@ -218,16 +219,17 @@ export class NodeRole {
 
   /** Ends the use of the store for a step that replaces it. */
   #yieldStore(step: UpkeepStep): void {
-    const { folder, keeper, restart } = this.#plan;
     if (step.type === 'discardOutdated')
       this.#current?.discardOutdated(
         'outdated data fills the disk, and a serving member has checked its own store',
       );
-    if (step.type !== 'restoreCopy') return;
-    restart(async () => {
-      // A source may have come back while the roles stopped.
-      if (this.store.hasFallback) await keeper.restore(folder.dir, step.copy);
-    });
+    if (step.type === 'restoreCopy') this.#plan.restart({ type: 'copyRestored', copy: step.copy });
+  }
+
+  /** Call this when the store is closed. A source may have come back while the roles stopped. */
+  async restore(copy: QuarantinedCopy): Promise<void> {
+    const { folder, keeper } = this.#plan;
+    if (this.store.hasFallback) await keeper.restore(folder.dir, copy);
   }
 
   /**

@@ -1,4 +1,3 @@
-import { type Cancel, every } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
 import { wallOf } from '../../chain/ledger/log-time.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
@@ -20,11 +19,6 @@ import { checkConfirmed, foundSuccessor, planRecovery, successorIn } from '../re
 import { takeSurvey, unrefused } from '../recovery-survey.js';
 import type { CoordinatorRole } from './coordinator.js';
 import type { NodeRole } from './node.js';
-
-/** Milliseconds between two surveys of a server that has no quorum. */
-const pollMs = 1_000;
-/** Servers that it asks in that time, on average: a large cluster polls less often. */
-const askedPerPoll = 8;
 
 export interface RecoveryParts {
   readonly id: string;
@@ -49,7 +43,6 @@ export class Recovery {
   readonly #host: Host;
   #leaving: Promise<void> | undefined;
   #isStopped = false;
-  #stopPolling: Cancel | undefined;
 
   constructor(parts: RecoveryParts, host: Host) {
     this.#parts = parts;
@@ -62,31 +55,18 @@ export class Recovery {
     this.#recover(request),
   );
 
-  begin(): void {
-    if (this.#isStopped) return;
-    const { node, coordinator } = this.#parts;
-    let isAsking = false;
-    let polls = 0;
-    this.#stopPolling = every(this.#host.clock, pollMs, () => {
-      const isWell = coordinator === undefined ? this.#hearsChain : this.#hasLeader;
-      polls = isWell || isAsking ? 0 : polls + 1;
-      if (polls * askedPerPoll <= (node?.current?.view?.others.length ?? 0)) return;
-      polls = 0;
-      isAsking = true;
-      this.#followSuccessor().then(() => {
-        isAsking = false;
-      }, this.#host.fatal);
-    });
+  /** False: its cluster may have a successor. */
+  get hearsCluster(): boolean {
+    return this.#parts.coordinator === undefined ? this.#hearsChain : this.#hasLeader;
   }
 
   /** Resolves when the store of the node may be closed. */
   async stop(): Promise<void> {
     this.#isStopped = true;
-    this.#stopPolling?.();
     await this.#leaving;
   }
 
-  async #followSuccessor(): Promise<void> {
+  async followSuccessor(): Promise<void> {
     const { clusterId, answers } = await takeSurvey(this.#own(), this.#parts.others(), this.#host);
     // This server may have found a leader meanwhile.
     const successor = successorIn({ clusterId, answers: [...answers, this.#own()] });

@@ -4,9 +4,8 @@ import {
   firstValueFrom,
   type Observable,
   of,
-  ReplaySubject,
+  Subscription,
   scan,
-  takeUntil,
 } from 'rxjs';
 import { serverMetrics } from '../../api/etcd/metrics.js';
 import { defaultClientUrl } from '../../api/etcd/servers.js';
@@ -14,11 +13,12 @@ import { relayedMethods } from '../../api/service.js';
 import { addressOf } from '../../base/address.js';
 import { assert } from '../../base/assert.js';
 import { toHex } from '../../base/bytes.js';
-import { pause } from '../../base/clock.js';
+import { every, pause } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
 import { CoordinatorService, type View } from '../../gen/keychaindb/v1/coordinator.js';
 import { Succession } from '../../gen/keychaindb/v1/recovery.js';
 import { type DescribeResponse, ServerService } from '../../gen/keychaindb/v1/server.js';
+import type { OfKind } from '../../log/loop/subscribers.js';
 import { everyoneIn } from '../../model/view.js';
 import type { Listener } from '../../net/http/endpoint.js';
 import { type HealthCheck, healthRoutes, isServerReady } from '../../net/http/health.js';
@@ -31,19 +31,21 @@ import { LocalNetwork } from '../../rpc/network.js';
 import type { Metrics } from '../../telemetry/metrics.js';
 import { type TelemetryServiceOptions, telemetryMethods } from '../../telemetry/service.js';
 import {
-  bootstrap,
+  Bootstrap,
   type CoordinatorPlan,
   nodeFolderOf,
   type Plan,
 } from '../bootstrap/bootstrap.js';
 import { meetMethod } from '../bootstrap/empty-server.js';
-import { directoriesFor, inspect, type Starting } from '../bootstrap/inspect.js';
+import { directoriesFor, type Starting } from '../bootstrap/inspect.js';
 import { intentOf } from '../bootstrap/intent.js';
-import { completeMembership, takeFreeVote } from '../bootstrap/joining-server.js';
+import { RunningJoin, storeVote } from '../bootstrap/joining-server.js';
 import { moveWitness } from '../bootstrap/recovery-stores.js';
 import type { ProxyConfig, ServerConfig } from '../config.js';
 import { type Addresses, type Host, hostOfRole, type ProcessHost } from '../host.js';
+import { type Job, type LifeInput, type Restart, tickMs } from '../life.js';
 import { evolveLife, lifeMetrics, logLife, removalNotice, uneventfulLife } from '../life-events.js';
+import { type Jobs, Life } from '../life-loop.js';
 import { StoreKeeper } from '../stores/keeper.js';
 import { listenForProbes, peerRefusals } from '../waiting.js';
 import { CoordinatorRole, removedExitMs } from './coordinator.js';
@@ -86,25 +88,23 @@ export async function startServer(
   const intent = intentOf(config);
   const dirs = await directoriesFor(config, host);
   const own = { ...intent, config, dirs, host, keeper: new StoreKeeper(given) };
-  const server = new Server(own);
-  await server.openRoles(await bootstrap(own, await inspect(own)), network);
-  return server.listen();
+  return new Server(own, network).start();
 }
 
 /** Milliseconds that one step of a stop may take. */
 const stopStepMsMax = 60_000;
 
-/** Why the roles stop. */
-interface Ending {
-  readonly leaves: boolean;
-  /** Runs when all stores are closed. Then the server starts again, unless it was told to stop. */
-  readonly between?: () => Promise<void>;
-}
+/** The steps of a stop, by the name of what they stop. */
+type StopSteps = Readonly<Record<string, () => Promise<void> | undefined>>;
 
+/** The roles of one process, and the jobs that life.ts gives them. */
 class Server {
   readonly #config: ServerConfig;
   readonly #host: Host;
   readonly #own: Starting;
+  readonly #network: LocalNetwork;
+  readonly #life: Life;
+  /** What heartbeats carry. */
   readonly #life$ = new BehaviorSubject(uneventfulLife);
   /** host:port at which the other processes reach this one. */
   #address: string;
@@ -119,23 +119,86 @@ class Server {
   #recovery: Recovery | undefined;
   #rivals: Rivals | undefined;
   #strictFlags: ProxyConfig['strictFlags'];
-  /** The first ending counts. */
-  readonly #ending$ = new BehaviorSubject<Ending | undefined>(undefined);
-  readonly #served$ = new ReplaySubject<void>(1);
+  #join: RunningJoin | undefined;
   readonly #awaitsVote$ = new BehaviorSubject(false);
-  readonly #isToldToStop$ = new BehaviorSubject(false);
+  /** The polls that end before the roles stop. */
+  readonly #polls = new Subscription();
+  /** Set when the process listens. */
+  #stopSteps: ((leaves: boolean) => StopSteps) | undefined;
+  /** Of a server that was removed. */
+  #probes: Promise<Listener> | undefined;
+  #onListening: (running: RunningServer) => void = () => undefined;
 
-  constructor(own: Starting) {
+  constructor(own: Starting, network: LocalNetwork) {
     this.#own = own;
     this.#config = own.config;
     this.#host = own.host;
+    this.#network = network;
     this.#address = own.address;
     this.#clientAddress = own.config.proxy?.listen ?? '';
     own.host.life$.pipe(scan(evolveLife, uneventfulLife)).subscribe(this.#life$);
+    this.#life = new Life(own.isAutomatic, this.#jobs(new Bootstrap(own)), own.host);
+  }
+
+  start(): Promise<RunningServer> {
+    return new Promise((resolve, reject) => {
+      this.#onListening = resolve;
+      this.#life.ended.catch(reject);
+      this.#life.give({ type: 'Started' });
+    });
+  }
+
+  #jobs(bootstrap: Bootstrap): Jobs {
+    return {
+      inspect: () => bootstrap.inspect(),
+      compareBackups: () => bootstrap.compareBackups(),
+      move: ({ successor }) => bootstrap.move(successor),
+      replaceVote: () => bootstrap.replaceVote(),
+      giveUpVote: ({ why }) => bootstrap.giveUpVote(why),
+      foundOrJoin: () => bootstrap.foundOrJoin(),
+      joinAsOrdered: () => bootstrap.joinAsOrdered(),
+      openRoles: async () => {
+        const plan = await bootstrap.plan();
+        if (plan === undefined) return { type: 'JoinOrdered' };
+        await this.#openRoles(plan);
+        const running = await this.#listen();
+        // In this order, so that no signal comes first.
+        this.#life.give({ type: 'Listening' });
+        this.#onListening(running);
+        return undefined;
+      },
+      completeMembership: () => this.#runningJoin().completeMembership(),
+      takeFreeVote: () => {
+        if (this.#awaitsVote$.value) this.#awaitsVote$.next(false);
+        return this.#runningJoin().takeFreeVote();
+      },
+      awaitRemoval: async () => {
+        assert(this.#coordinator !== undefined, 'it has a vote');
+        await this.#coordinator.raft.removed;
+        await pause(this.#host.clock, removedExitMs);
+        return { type: 'RestartNeeded', restart: { type: 'removed' } };
+      },
+      startTicks: async () => this.#startTicks(),
+      seekSuccessor: async () => {
+        await this.#recovery?.followSuccessor().catch(this.#host.fatal);
+        return { type: 'SurveyEnded' };
+      },
+      closeRoles: (job) => this.#closeRoles(job),
+      stayOut: async () => {
+        const { id, probes } = this.#own;
+        this.#probes = probes && listenForProbes(probes, { text: removalNotice(id) }, this.#host);
+        return this.#probes?.then(() => undefined);
+      },
+      closeProbes: async () => {
+        await (await this.#probes)?.close();
+        return { type: 'Closed' };
+      },
+    };
   }
 
   /** Each role may dial the ones before it at once. */
-  async openRoles(plan: Plan, network: LocalNetwork): Promise<void> {
+  async #openRoles(plan: Plan): Promise<void> {
+    const network = this.#network;
     const { id, address, config, keeper, wantsSpare } = this.#own;
     this.#strictFlags = plan.stored?.strictFlags;
     if (plan.coordinator !== undefined)
@@ -154,7 +217,7 @@ class Server {
         accepts: this.#accepts,
         keeper,
         life: () => (this.#life$.value === uneventfulLife ? undefined : this.#life$.value),
-        restart: (between) => this.#restart(between),
+        restart: (restart) => this.#restart(restart),
       };
       this.#awaitsVote$.next(this.#own.isAutomatic && !plan.coordinator && !ofNode.spare);
       const node = this.#openNode(ofNode, plan.stored?.view, this.#hostOf('node', folder.id));
@@ -177,7 +240,7 @@ class Server {
       host.life$.next({ type: 'VoteLost', coordinator: folder.id, cause: 'rolledBack' });
       folder
         .storeNotes({ isRolledBack: true })
-        .then(() => this.#restart(async () => undefined), host.fatal);
+        .then(() => this.#restart({ type: 'voteLost', cause: 'rolledBack' }), host.fatal);
     };
     const whole = { ...plan, keeper, ...(isServer && { node, rolledBack }) };
     this.#coordinator = await CoordinatorRole.start(
@@ -199,7 +262,7 @@ class Server {
       others: () => [...this.#own.named, ...(folder.contact?.coordinators ?? [])],
       leave: async (succession) => {
         await folder.beginSuccession(Succession.encode(succession).finish());
-        this.#restart(async () => undefined);
+        this.#restart({ type: 'recovered' });
       },
     });
     this.#rivals = new Rivals({ ...this.#own, view: () => node.current?.view }, this.#host);
@@ -215,7 +278,7 @@ class Server {
       id,
       storedView: undefined,
       others: () => [...named, ...this.#coordinators, ...stored],
-      leave: async (succession) => this.#restart(() => moveWitness(this.#own, succession)),
+      leave: async (unstored) => this.#restart({ type: 'recovered', unstored }),
     });
   }
 
@@ -254,7 +317,7 @@ class Server {
     return false;
   };
 
-  async listen(): Promise<RunningServer> {
+  async #listen(): Promise<RunningServer> {
     const { telemetry } = this.#host;
     const node = this.#node;
     // The address of this server answers for the coordinators, too: it always knows the present ones.
@@ -286,40 +349,33 @@ class Server {
     const served = workers?.start() ?? Promise.resolve({ grpc, http });
     void served.then((addresses) => {
       this.#clientAddress = addresses.grpc;
-      this.#recovery?.begin();
-      this.#served$.next();
+      this.#life.give({ type: 'Served' });
     });
     telemetry.begin();
     this.#coordinator?.begin();
 
     const store = node?.store.open();
     const running = store?.then((opened) => node?.run(opened, this.#address));
-    this.#keepMembership().catch(this.#host.fatal);
-    const ending = firstValueFrom(this.#ending$.pipe(filter((each) => each !== undefined)));
-    this.#rivals?.changes$
-      .pipe(takeUntil(ending))
-      .subscribe((event) => this.#host.life$.next(event));
-    const stopped = ending.then(({ leaves }) =>
-      this.#stopInOrder({
-        recovery: () => this.#recovery?.stop(),
-        // Clients go first, while the node and the coordinator still serve their last calls.
-        clients: () => {
-          this.#proxy?.watches.close();
-          return workers?.stop() ?? clients?.close();
-        },
-        node: () => {
-          node?.stop(leaves);
-          return running;
-        },
-        proxy: () => this.#proxy?.close(),
-        coordinator: () => this.#coordinator?.stop(),
-        connections: () => {
-          this.#host.network.close();
-          return peers?.close();
-        },
-        telemetry: () => telemetry.close(),
-      }),
-    );
+    this.#polls.add(this.#rivals?.changes$.subscribe((event) => this.#host.life$.next(event)));
+    this.#stopSteps = (leaves) => ({
+      recovery: () => this.#recovery?.stop(),
+      // Clients go first, while the node and the coordinator still serve their last calls.
+      clients: () => {
+        this.#proxy?.watches.close();
+        return workers?.stop() ?? clients?.close();
+      },
+      node: () => {
+        node?.stop(leaves);
+        return running;
+      },
+      proxy: () => this.#proxy?.close(),
+      coordinator: () => this.#coordinator?.stop(),
+      connections: () => {
+        this.#host.network.close();
+        return peers?.close();
+      },
+      telemetry: () => telemetry.close(),
+    });
     return {
       ready: new Promise(
         (resolve) =>
@@ -328,60 +384,49 @@ class Server {
           ),
       ),
       joined: firstValueFrom(serverChecks$.pipe(filter(isServerReady))),
-      exited: Promise.all([ending, running, stopped]).then(([how]) => this.#afterStop(how)),
-      stop: (how) => this.#stop(how),
+      exited: Promise.all([this.#life.ended, running]).then(([how]) => how),
+      stop: ({ leaves }) => this.#life.give({ type: 'Signalled', leaves }),
     };
   }
 
-  #stop(how: Ending): void {
-    this.#isToldToStop$.next(true);
-    this.#ending$.next(how);
+  #restart(restart: Restart): void {
+    this.#life.give({ type: 'RestartNeeded', restart });
   }
 
-  async #afterStop({ between }: Ending): RunningServer['exited'] {
-    await between?.();
-    return this.#isToldToStop$.value ? 'stopped' : 'restart';
-  }
-
-  /** Stops the roles, and has them started again. */
-  #restart(between: () => Promise<void>, leaves = false): void {
-    // Workers that are still starting can't be stopped for a restart.
-    this.#served$.subscribe(() => this.#ending$.next({ leaves, between }));
-  }
-
-  /** R35: a server with `--cluster` completes and keeps its membership. If it is removed later, it stays out until its next start. */
-  async #keepMembership(): Promise<void> {
+  #runningJoin(): RunningJoin {
     const [node, coordinator] = [this.#node ?? this.#witness, this.#coordinator];
-    if (!this.#own.isAutomatic || node === undefined) return;
-    const isStopping = (): boolean => this.#ending$.value !== undefined;
+    assert(node !== undefined, 'only a server has --cluster');
+    const isStopping = (): boolean => !['joining', 'voteless'].includes(this.#life.phase);
     const roles = { node, coordinator, coordinators: this.#coordinators, isStopping };
-    const between = await completeMembership(this.#own, roles);
-    if (between !== undefined) this.#restart(between, true);
-    else if (coordinator === undefined) {
-      this.#awaitsVote$.next(isStopping());
-      const withVote = await takeFreeVote(this.#own, roles);
-      if (withVote !== undefined) this.#restart(withVote, true);
-    } else {
-      await coordinator.raft.removed;
-      await pause(this.#host.clock, removedExitMs);
-      this.#restart(() => this.#stayOut());
-    }
+    this.#join ??= new RunningJoin(this.#own, roles);
+    return this.#join;
   }
 
-  /** The process must not exit: its supervisor would start it again, and so undo the removal. */
-  async #stayOut(): Promise<void> {
-    const { id, probes: at } = this.#own;
-    const text = removalNotice(id);
-    this.#host.life$.next({ type: 'RemovedFromCluster' });
-    const probes = at && (await listenForProbes(at, { text }, this.#host));
-    await firstValueFrom(this.#isToldToStop$.pipe(filter((isTold) => isTold)));
-    await probes?.close();
+  #startTicks(): undefined {
+    const recovery = this.#recovery;
+    if (recovery === undefined) return;
+    const tick = (): void => {
+      const others = this.#node?.current?.view?.others.length ?? 0;
+      this.#life.give({ type: 'Ticked', hearsCluster: recovery.hearsCluster, others });
+    };
+    this.#polls.add(every(this.#host.clock, tickMs, tick));
+  }
+
+  async #closeRoles({ leaves, restart }: OfKind<Job, 'closeRoles'>): Promise<LifeInput> {
+    assert(this.#stopSteps !== undefined, 'the process listens');
+    this.#polls.unsubscribe();
+    await this.#stopInOrder(this.#stopSteps(leaves));
+    const own = this.#own;
+    if (restart?.type === 'voteAdded') await storeVote(own, restart.name);
+    if (restart?.type === 'voteLost' && restart.cause === 'removed')
+      await own.keeper.resetVote(own.dirs.coordinator);
+    if (restart?.type === 'copyRestored') await this.#node?.restore(restart.copy);
+    if (restart?.type === 'recovered' && restart.unstored) await moveWitness(own, restart.unstored);
+    return { type: 'Closed' };
   }
 
   /** A step that hangs ends the process: a crash loses nothing that was acknowledged. */
-  async #stopInOrder(
-    steps: Readonly<Record<string, () => Promise<void> | undefined>>,
-  ): Promise<void> {
+  async #stopInOrder(steps: StopSteps): Promise<void> {
     const { clock, fatal } = this.#host;
     for (const [name, step] of Object.entries(steps)) {
       const message = `${this.#config.id} could not stop its ${name} within ${stopStepMsMax / 1_000} s, and exits as in a crash`;

@@ -112,6 +112,9 @@ export class ProcessObserver implements RoleObserver {
     const { id } = machine;
     const { coverage, ghost } = this.#cluster;
     switch (event.type) {
+      case 'PhaseChanged':
+        coverage.count(`life: ${event.why}`);
+        return;
       case 'Waiting':
         machine.whyWaiting = event.why;
         return;

@@ -79,6 +79,20 @@ export const clusterFlag: readonly Mutant[] = [
     'serving.length >= 0 ||',
   ),
   one(
+    'a signal during a restart closes the roles twice',
+    'SIGTERM',
+    'server/life.ts',
+    "if (phase.type === 'restarting' && isServed) return [];",
+    '',
+  ),
+  one(
+    'a server with a damaged vote stays in a replaced cluster',
+    'R36',
+    'server/life.ts',
+    'if (successor !== undefined)',
+    'if (successor !== undefined && !isVoteDamaged)',
+  ),
+  one(
     'a witness takes the place of a server with data',
     'V1',
     'server/bootstrap/joining.ts',
@@ -124,7 +138,7 @@ export const clusterFlag: readonly Mutant[] = [
     '--cluster: a removed server joins again by itself',
     'R35',
     'server/roles/server.ts',
-    '() => this.#stayOut()',
-    'async () => undefined',
+    "restart: { type: 'removed' }",
+    "restart: { type: 'recovered' }",
   ),
 ];

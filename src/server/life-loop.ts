@@ -1,0 +1,68 @@
+import { filter } from 'rxjs';
+import { Loop } from '../log/loop/loop.js';
+import type { OfKind, Subscribers } from '../log/loop/subscribers.js';
+import type { Host } from './host.js';
+import {
+  type Job,
+  type LifeEffect,
+  type LifeInput,
+  type LifeState,
+  lifeStep,
+  type PhaseName,
+  startOfLife,
+} from './life.js';
+import type { LifeEvent } from './life-events.js';
+
+/** One function for each job. It resolves with the next input, if there is one. Its rejection ends the life. */
+export type Jobs = {
+  readonly [Type in Job['type']]: (job: OfKind<Job, Type>) => Promise<LifeInput | undefined>;
+};
+
+/** The shell of life.ts: runs its jobs and timers, and emits its events on `life$`. */
+export class Life {
+  /** Rejects with the error of a job. */
+  readonly ended: Promise<'stopped' | 'restart'>;
+  readonly #state: LifeState;
+  readonly #loop: Loop<LifeInput, LifeEvent, LifeEffect>;
+  #resolve: (how: 'stopped' | 'restart') => void = () => undefined;
+  #reject: (error: unknown) => void = () => undefined;
+
+  constructor(isAutomatic: boolean, jobs: Jobs, { clock, random, life$, fatal }: Host) {
+    this.#state = startOfLife(isAutomatic);
+    this.ended = new Promise((resolve, reject) => {
+      [this.#resolve, this.#reject] = [resolve, reject];
+    });
+    const run = (job: Job): void => {
+      const perform = jobs[job.type] as (job: Job) => ReturnType<Jobs[Job['type']]>;
+      perform(job).then((input) => input && this.give(input), this.#reject);
+    };
+    const ofJobs = Object.fromEntries(Object.keys(jobs).map((type) => [type, run]));
+    this.#loop = new Loop({
+      step: (input) => lifeStep(this.#state, input, clock.monotonic()),
+      effects: {
+        ...(ofJobs as Record<Job['type'], typeof run>),
+        setTimer: ({ ms, isJittered }) => {
+          const factor = isJittered ? 0.5 + random.float() : 1;
+          clock.after(ms * factor, () => this.give({ type: 'TimerFired' }));
+        },
+        end: ({ how }) => {
+          this.#loop.close();
+          if (how !== undefined) this.#resolve(how);
+        },
+      } satisfies Subscribers<LifeEffect>,
+      fatal,
+    });
+    this.#loop.events$.subscribe((event) => life$.next(event));
+    life$
+      .pipe(filter(({ type }) => type === 'Halted'))
+      .subscribe(() => this.give({ type: 'Halted' }));
+  }
+
+  get phase(): PhaseName {
+    return this.#state.phase.type;
+  }
+
+  give(input: LifeInput): void {
+    this.#loop.give(input);
+  }
+}

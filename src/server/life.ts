@@ -1,0 +1,365 @@
+import { assert } from '../base/assert.js';
+import type { Succession } from '../gen/keychaindb/v1/recovery.js';
+import type { QuarantinedCopy } from '../log/directory/set-aside.js';
+import type { Decision } from '../log/loop/loop.js';
+import type { Kinds, OfKind } from '../log/loop/subscribers.js';
+import type { LifeEvent } from './life-events.js';
+
+/*
+ * The life of a process from one start of its roles to the next, as a pure core. `transitions` has every change of phase, and
+ * docs/architecture.md is drawn from it.
+ *
+ * Each phase has one job. A job makes one attempt, and its result is the next input. If it is blocked, the core sets a timer, and the
+ * timer's input runs the job again. Founding, joining and the store policy decide within these jobs. Nothing here is stored: after a
+ * crash the life begins with the inspection of the data directory.
+ */
+
+/** Why the roles stop and start again within the process. It says what is to be done while their stores are closed. */
+export type Restart = Kinds<{
+  /** R36. A server has stored the succession, and a witness has no store for it. */
+  recovered: { unstored?: Succession };
+  voteAdded: { name: string };
+  /** `rolledBack`: the store has a note, and the next start replaces it. */
+  voteLost: { cause: 'removed' | 'rolledBack' };
+  copyRestored: { copy: QuarantinedCopy };
+  removed: object;
+}>;
+
+export type Phase = Kinds<{
+  inspecting: object;
+  restored: object;
+  /** `successor` undefined: the node's store has it. */
+  moving: { successor: Succession | undefined };
+  /** In monotonic milliseconds. */
+  noVote: { deadline: number };
+  empty: object;
+  opening: object;
+  ordered: object;
+  joining: object;
+  voteless: object;
+  running: object;
+  restarting: { restart: Restart };
+  removed: object;
+  stopping: object;
+  stopped: object;
+  halted: object;
+}>;
+
+export type PhaseName = Phase['type'];
+
+/** What a data directory holds, as far as it decides the next phase. */
+export interface Inspection {
+  /** The stores must follow another cluster: the one that was found, or the one that the node's store names. */
+  readonly successor?: Succession | 'stored' | undefined;
+  /** A restore has made it, and no node has run on it. */
+  readonly isRestored: boolean;
+  readonly isVoteDamaged: boolean;
+  /** It has no vote, and names no cluster. */
+  readonly isEmpty: boolean;
+}
+
+export type LifeInput = Kinds<{
+  Started: object;
+  Inspected: Inspection;
+  /** The job has to be tried again. `isLasting`: the obstacle will not pass in a moment. */
+  Blocked: { why?: string; isLasting?: boolean };
+  TimerFired: object;
+  BackupRestored: object;
+  SameBackupFound: { successor: Succession };
+  Moved: object;
+  VoteReplaced: Pick<Inspection, 'isEmpty'>;
+  JoinOrdered: object;
+  /** The process has a place in a cluster, and may open its roles. */
+  Admitted: object;
+  Listening: object;
+  /** Clients are served. Workers that are still starting can't be stopped for a restart. */
+  Served: object;
+  Placed: { hasVote: boolean };
+  /** Once in `tickMs` while a server is served. `others`: the nodes outside the chain. */
+  Ticked: { hearsCluster: boolean; others: number };
+  SurveyEnded: object;
+  RestartNeeded: { restart: Restart };
+  /** `leaves`: the node first tells the coordinators that it leaves the chain. */
+  Signalled: { leaves: boolean };
+  Closed: object;
+  Halted: object;
+}>;
+
+/** The effects that take time. Most end with an input. */
+export type Job = Kinds<{
+  inspect: object;
+  compareBackups: object;
+  move: { successor: Succession | undefined };
+  replaceVote: object;
+  giveUpVote: { why: string };
+  foundOrJoin: object;
+  joinAsOrdered: object;
+  openRoles: object;
+  completeMembership: object;
+  takeFreeVote: object;
+  awaitRemoval: object;
+  startTicks: object;
+  seekSuccessor: object;
+  closeRoles: { leaves: boolean; restart?: Restart };
+  stayOut: object;
+  closeProbes: object;
+}>;
+
+export type LifeEffect =
+  | Job
+  | Kinds<{
+      /** `isJittered`: between half and one and a half of `ms`. */
+      setTimer: { ms: number; isJittered: boolean };
+      /** Undefined: the error of a job ends the process. */
+      end: { how: 'stopped' | 'restart' | undefined };
+    }>;
+
+export interface LifeState {
+  phase: Phase;
+  /** A server with `--cluster` (R35). */
+  readonly isAutomatic: boolean;
+  isServed: boolean;
+  /** R36: the ticks for which it has not heard its cluster, or 'asking' during a survey. */
+  survey: number | 'asking';
+}
+
+type Trigger = LifeInput['type'] | Restart['type'];
+export type Transition = readonly [from: readonly PhaseName[], trigger: Trigger, to: PhaseName];
+
+const serving = ['joining', 'voteless', 'running'] as const;
+const withRoles = ['opening', ...serving] as const;
+const ending = ['restarting', 'stopping', 'removed'] as const;
+
+/** By the words that the diagram shows. */
+export const transitions = {
+  'a recovery has replaced its cluster': [['inspecting'], 'Inspected', 'moving'],
+  'it holds a restored backup': [['inspecting'], 'Inspected', 'restored'],
+  'its vote is damaged or rolled back': [['inspecting'], 'Inspected', 'noVote'],
+  'it has --cluster, and no data': [['inspecting'], 'Inspected', 'empty'],
+  'it has data, or runs without --cluster': [['inspecting'], 'Inspected', 'opening'],
+  'another server runs from the same backup': [['restored'], 'SameBackupFound', 'moving'],
+  'it begins a cluster with its backup': [['restored'], 'Admitted', 'opening'],
+  'its stores belong to the other cluster': [['moving'], 'Moved', 'inspecting'],
+  'the vote was all that it had': [['noVote'], 'VoteReplaced', 'empty'],
+  'the damaged store is replaced': [['noVote'], 'VoteReplaced', 'opening'],
+  'it has restored the archive': [['empty'], 'BackupRestored', 'inspecting'],
+  'it has founded or joined a cluster': [['empty'], 'Admitted', 'opening'],
+  '--join or --replace orders it to join': [['opening'], 'JoinOrdered', 'ordered'],
+  'it listens, and has --cluster': [['opening'], 'Listening', 'joining'],
+  'it listens, without --cluster': [['opening'], 'Listening', 'running'],
+  'the cluster has admitted it': [['ordered'], 'Admitted', 'opening'],
+  'it has its place and its vote': [['joining'], 'Placed', 'running'],
+  'it is a replica, or no vote is free': [['joining'], 'Placed', 'voteless'],
+  'it has got a vote': [['joining', 'voteless'], 'voteAdded', 'restarting'],
+  'an operator has removed it': [['running'], 'removed', 'restarting'],
+  'it has founded or found a successor': [withRoles, 'recovered', 'restarting'],
+  'its vote was removed or rolled back': [withRoles, 'voteLost', 'restarting'],
+  'it abandons a state transfer': [withRoles, 'copyRestored', 'restarting'],
+  'it is told to stop': [serving, 'Signalled', 'stopping'],
+  'its roles are closed': [['restarting'], 'Closed', 'inspecting'],
+  'its roles are closed after its removal': [['restarting'], 'Closed', 'removed'],
+  'it is told to stop during a restart': [['restarting'], 'Signalled', 'stopping'],
+  'it is told to stop after its removal': [['removed'], 'Signalled', 'stopping'],
+  'all is closed': [['stopping'], 'Closed', 'stopped'],
+  'no repair of a store is safe': [
+    ['moving', 'noVote', ...withRoles, 'restarting', 'stopping'],
+    'Halted',
+    'halted',
+  ],
+} as const satisfies Record<string, Transition>;
+
+/** The inputs that change nothing in a phase. They come from jobs and timers that began before the roles were told to close. */
+const lateInputs: Partial<Record<LifeInput['type'], readonly PhaseName[]>> = {
+  Blocked: ending,
+  TimerFired: ending,
+  Placed: ending,
+  Ticked: ending,
+  SurveyEnded: ending,
+  RestartNeeded: ending,
+  Listening: ['restarting'],
+  Served: ['stopping'],
+  Signalled: ['stopping'],
+};
+
+/** The job of each phase that polls, and the milliseconds between two attempts. */
+const polls = {
+  restored: ['compareBackups', 250],
+  noVote: ['replaceVote', 500],
+  empty: ['foundOrJoin', 200],
+  ordered: ['joinAsOrdered', 500],
+  joining: ['completeMembership', 250],
+  voteless: ['takeFreeVote', 1_000],
+} as const satisfies Partial<Record<PhaseName, readonly [Job['type'], number]>>;
+
+/** Further milliseconds that an empty server waits after `beforeFounding` has said no. */
+const objectionMs = 2_000;
+/** Milliseconds for which a damaged coordinator waits for the others. Then the process exits, and tries again at its next start. */
+const voteWaitMsMax = 60_000;
+export const tickMs = 1_000;
+/** Servers that a server without a quorum asks in one tick, on average: a large cluster is surveyed less often. */
+const askedPerTick = 8;
+
+export function startOfLife(isAutomatic: boolean): LifeState {
+  return { phase: { type: 'inspecting' }, isAutomatic, isServed: false, survey: 0 };
+}
+
+type Step = Decision<LifeEvent, LifeEffect>;
+
+/** Fails an assertion if the input can't come in the present phase. @param now monotonic milliseconds */
+export function lifeStep(state: LifeState, input: LifeInput, now: number): Step {
+  const from = state.phase.type;
+  if (lateInputs[input.type]?.includes(from)) return only();
+  const within = stepWithin(state, input, now);
+  if (within !== undefined) return within;
+  const next = nextPhase(state, input, now);
+  const trigger = input.type === 'RestartNeeded' ? input.restart.type : input.type;
+  const [why] =
+    Object.entries<Transition>(transitions).find(
+      ([, [phases, on, to]]) => phases.includes(from) && on === trigger && to === next?.type,
+    ) ?? [];
+  assert(next !== undefined && why !== undefined, 'an input has a transition', { from, trigger });
+  const effects = effectsOf(state, input, next);
+  state.phase = next;
+  const events: LifeEvent[] = [{ type: 'PhaseChanged', from, to: next.type, why }];
+  if (next.type === 'removed') events.push({ type: 'RemovedFromCluster' });
+  return { events, effects };
+}
+
+function only(...effects: readonly LifeEffect[]): Step {
+  return { events: [], effects };
+}
+
+/** The step for an input that keeps the phase; undefined if this is none. */
+function stepWithin(state: LifeState, input: LifeInput, now: number): Step | undefined {
+  const { phase } = state;
+  const poll = pollOf(phase);
+  const hasRoles = withRoles.some((name) => name === phase.type);
+  switch (input.type) {
+    case 'Started':
+      return phase.type === 'inspecting' ? only({ type: 'inspect' }) : undefined;
+    case 'Blocked':
+      return poll && only(afterObstacle(phase, input, poll[1], now));
+    case 'TimerFired':
+      return poll && only({ type: poll[0] });
+    case 'Served':
+      state.isServed = true;
+      if (phase.type === 'restarting') return only(closeFor(phase.restart));
+      return hasRoles ? only({ type: 'startTicks' }) : undefined;
+    case 'Ticked':
+      return hasRoles ? ticked(state, input) : undefined;
+    case 'SurveyEnded':
+      state.survey = 0;
+      return hasRoles ? only() : undefined;
+    default:
+      return undefined;
+  }
+}
+
+function pollOf({ type }: Phase): (typeof polls)[keyof typeof polls] | undefined {
+  return type in polls ? polls[type as keyof typeof polls] : undefined;
+}
+
+function afterObstacle(
+  phase: Phase,
+  { why = '', isLasting = false }: OfKind<LifeInput, 'Blocked'>,
+  ms: number,
+  now: number,
+): LifeEffect {
+  if (phase.type === 'noVote' && (isLasting || now > phase.deadline))
+    return { type: 'giveUpVote', why };
+  // Empty servers that start together must not survey each other in step.
+  const isJittered = phase.type === 'empty' && !isLasting;
+  return { type: 'setTimer', ms: isLasting ? ms + objectionMs : ms, isJittered };
+}
+
+/** R36: a server that does not hear its cluster asks whether that has a successor. */
+function ticked(state: LifeState, { hearsCluster, others }: OfKind<LifeInput, 'Ticked'>): Step {
+  if (state.survey === 'asking') return only();
+  state.survey = hearsCluster ? 0 : state.survey + 1;
+  if (state.survey * askedPerTick <= others) return only();
+  state.survey = 'asking';
+  return only({ type: 'seekSuccessor' });
+}
+
+function nextPhase(state: LifeState, input: LifeInput, now: number): Phase | undefined {
+  const { phase, isAutomatic } = state;
+  const withSoundVote = (isEmpty: boolean): Phase => ({
+    type: isAutomatic && isEmpty ? 'empty' : 'opening',
+  });
+  switch (input.type) {
+    case 'Inspected': {
+      const { successor, isRestored, isVoteDamaged, isEmpty } = input;
+      if (successor !== undefined)
+        return { type: 'moving', successor: successor === 'stored' ? undefined : successor };
+      if (isRestored) return { type: 'restored' };
+      return isVoteDamaged
+        ? { type: 'noVote', deadline: now + voteWaitMsMax }
+        : withSoundVote(isEmpty);
+    }
+    case 'SameBackupFound':
+      return { type: 'moving', successor: input.successor };
+    case 'Moved':
+    case 'BackupRestored':
+      return { type: 'inspecting' };
+    case 'VoteReplaced':
+      return withSoundVote(input.isEmpty);
+    case 'JoinOrdered':
+      return { type: 'ordered' };
+    case 'Admitted':
+      return { type: 'opening' };
+    case 'Listening':
+      return { type: isAutomatic ? 'joining' : 'running' };
+    case 'Placed':
+      return { type: input.hasVote ? 'running' : 'voteless' };
+    case 'RestartNeeded':
+      return { type: 'restarting', restart: input.restart };
+    case 'Signalled':
+      return { type: 'stopping' };
+    case 'Closed':
+      if (phase.type !== 'restarting') return { type: 'stopped' };
+      // A removed server must not exit: its supervisor would start it again, and so undo the removal.
+      return { type: phase.restart.type === 'removed' ? 'removed' : 'inspecting' };
+    case 'Halted':
+      return { type: 'halted' };
+    default:
+      return undefined;
+  }
+}
+
+/** What the process does on its way from its present phase to the next. */
+function effectsOf(state: LifeState, input: LifeInput, next: Phase): readonly LifeEffect[] {
+  const { phase, isServed, isAutomatic } = state;
+  switch (next.type) {
+    case 'inspecting':
+      // The roles start again with a new host, and so with a new life.
+      return [phase.type === 'restarting' ? { type: 'end', how: 'restart' } : { type: 'inspect' }];
+    case 'moving':
+      return [{ type: 'move', successor: next.successor }];
+    case 'opening':
+      return [{ type: 'openRoles' }];
+    case 'running':
+      return isAutomatic ? [{ type: 'awaitRemoval' }] : [];
+    case 'restarting':
+      return isServed ? [closeFor(next.restart)] : [];
+    case 'removed':
+      return [{ type: 'stayOut' }];
+    case 'stopping':
+      if (phase.type === 'removed') return [{ type: 'closeProbes' }];
+      // A restart that has begun to close the roles finishes its work on the stores.
+      if (phase.type === 'restarting' && isServed) return [];
+      return [{ type: 'closeRoles', leaves: input.type === 'Signalled' && input.leaves }];
+    case 'stopped':
+      return [{ type: 'end', how: 'stopped' }];
+    case 'halted':
+      return [{ type: 'end', how: undefined }];
+    default:
+      return [{ type: polls[next.type][0] }];
+  }
+}
+
+/** A node leaves the chain first if only its server's vote changes: then the cluster is well, and need not wait for it. */
+function closeFor(restart: Restart): Job {
+  const leaves =
+    restart.type === 'voteAdded' || (restart.type === 'voteLost' && restart.cause === 'removed');
+  return { type: 'closeRoles', leaves, restart };
+}
