@@ -1,5 +1,6 @@
 import t, { type Test } from 'tap';
 import { KeychainError } from '../../src/base/errors.js';
+import { layouts } from '../../tools/lab/base/layouts.js';
 import { SeededRandom } from '../../tools/lab/base/seeded-random.js';
 import { LostQuorum, serves } from '../../tools/lab/sim/lost-quorum.js';
 import { Script } from '../../tools/lab/sim/script.js';
@@ -115,6 +116,24 @@ simulated(
     t.equal(survivors.find(({ id }) => id !== kept)?.quarantined.length, 1);
   },
 );
+
+for (const isDown of [false, true]) {
+  t.test(`a witness that ${isDown ? 'is down' : 'runs'} follows a recovery`, async (t) => {
+    const world = new Script(6, { layout: layouts['2+2+witness'], watchers: 0, leaseHolders: 0 });
+    const [quorum, witness] = [new LostQuorum(world, world.clients), world.named('w')];
+    world.startAll();
+    await quorum.bringBack([]);
+    for (const id of ['s2', 's3', 's4', ...(isDown ? ['w'] : [])]) world.crash({ id }, true);
+    t.match(await quorum.recoverAt(world.named('s1')), { kept: 's1' });
+    if (isDown) {
+      world.start(witness);
+      await world.until('it votes', () => witness.raft !== undefined, { everyMs: 5 });
+      t.not(witness.raft?.id, 'w', 'never again with its former vote');
+    }
+    await quorum.bringBack([]);
+    t.equal(witness.clusterId, world.named('s1').clusterId);
+  });
+}
 
 for (let count = 0; count < Number(process.env['SEEDS'] ?? 2); count += 1) {
   const random = new SeededRandom(first + count);

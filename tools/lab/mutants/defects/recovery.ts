@@ -41,6 +41,20 @@ export const recovery: readonly Mutant[] = [
     'return mayLead(state) || state.leader !== "" ||',
   ),
   one(
+    'a witness starts to vote in a replaced cluster',
+    'V1, R36',
+    'server/bootstrap/bootstrap.ts',
+    'if (own.isServer && stored !== undefined)',
+    'if (own.isServer && !own.witness && stored !== undefined)',
+  ),
+  one(
+    'a running witness never looks for a successor',
+    'V1, R36',
+    'server/roles/server.ts',
+    'if (recovery === undefined) return;',
+    'if (recovery === undefined || this.#witness) return;',
+  ),
+  one(
     'a member without a vote never looks for a successor',
     'R36',
     'server/roles/recovery.ts',
