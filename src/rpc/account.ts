@@ -42,9 +42,11 @@ export class Account {
     return this.#flows[lane];
   }
 
-  /** The transport calls this when the connection is gone. Operations in the fair queue still run: one may free a lock. */
+  /**
+   * The transport calls this when the connection is gone. Operations in the fair queue still run: one may free a lock. They keep their
+   * reservations until they end, or a client could start any number of large requests by connecting again.
+   */
   close(): void {
-    this.requests.close();
     this.responses.close();
     this.#sorts?.close();
   }

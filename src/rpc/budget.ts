@@ -44,6 +44,8 @@ export class Budget {
   /** The shares with waiting claims, in the order of their turns. */
   readonly #waiting = new Set<Share>();
   readonly #holders = new Set<Share>();
+  /** The waiting claims that may pass a blocker. */
+  readonly #smallClaims = new Set<Claim>();
   #bytes = 0;
   /** The first claim in the rotation that fits its share, but not the limit. */
   #blocker: Claim | undefined;
@@ -84,11 +86,17 @@ export class Budget {
   }
 
   /** Called by a share that has a new claim. */
-  enqueue(share: Share): void {
-    const { stalls } = this.rules;
+  enqueue(share: Share, claim: Claim): void {
+    const { stalls, passingBytes } = this.rules;
+    if (claim.bytes <= passingBytes) this.#smallClaims.add(claim);
     this.#waiting.add(share);
     this.#stopTicks ??= stalls && every(stalls.clock, 1_000, () => this.tick());
     this.grantWaiting();
+  }
+
+  /** Called by a share whose claim waits no longer. */
+  dequeue(claim: Claim): void {
+    this.#smallClaims.delete(claim);
   }
 
   grantWaiting(): void {
@@ -109,10 +117,11 @@ export class Budget {
     const { passingBytes, mayGrant } = this.rules;
     let blocker: Claim | undefined;
     for (const share of this.#waiting) {
+      const isBlocked = blocker !== undefined && !this.#hasBlockedTooLong;
+      if (isBlocked && this.#smallClaims.size === 0) break;
       const claim = share.firstClaim;
       if (claim === undefined) this.#waiting.delete(share);
       if (claim === undefined || !share.hasRoom(claim.bytes)) continue;
-      const isBlocked = blocker !== undefined && !this.#hasBlockedTooLong;
       if (!this.fits(claim.bytes)) blocker ??= claim;
       else if (!isBlocked || claim.bytes <= passingBytes) {
         if (mayGrant?.(claim.bytes) === false) break;
@@ -219,19 +228,24 @@ export class Share {
   /** The claim may be settled before this returns. */
   wait(claim: Claim): void {
     this.#claims.add(claim);
-    this.#budget.enqueue(this);
+    this.#budget.enqueue(this, claim);
   }
 
   /** Forgets a claim, if it still waits. */
   withdraw(claim: Claim): void {
-    if (this.#claims.delete(claim)) this.#budget.grantWaiting();
+    if (this.#forget(claim)) this.#budget.grantWaiting();
   }
 
   /** Called by the budget. */
   grant(claim: Claim): void {
-    this.#claims.delete(claim);
+    this.#forget(claim);
     this.take(claim.bytes);
     claim.settle(true);
+  }
+
+  #forget(claim: Claim): boolean {
+    this.#budget.dequeue(claim);
+    return this.#claims.delete(claim);
   }
 
   /** These held bytes are only a promise, and hardly used. Others may have them, too: they now count against this share alone. */
@@ -255,7 +269,7 @@ export class Share {
     const claims = [...this.#claims];
     const counted = this.#bytes - this.#overcommittedBytes;
     this.#isClosed = true;
-    this.#claims.clear();
+    for (const claim of claims) this.#forget(claim);
     this.#bytes = 0;
     for (const claim of claims) claim.settle(false);
     this.#budget.count(this, -counted);

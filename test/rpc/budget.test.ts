@@ -24,6 +24,8 @@ interface Memory extends CallMemory {
 interface Instance {
   /** The sizes of its claims. */
   readonly sizes: readonly number[];
+  /** Its calls keep their memory until they end, also on a closed connection. */
+  readonly outlastsConnection?: true;
   budgetOf(memory: Memory): Budget;
   /** The call holds the bytes from `settle(true)` until it is gone. `settle(false)`: it is refused. */
   claim(memory: Memory, call: Call, bytes: number, settle: (isGranted: boolean) => void): void;
@@ -32,6 +34,7 @@ interface Instance {
 const instances: Readonly<Record<string, Instance>> = {
   requests: {
     sizes: [KiB, 100 * KiB, MiB, 3 * MiB, 10 * MiB],
+    outlastsConnection: true,
     budgetOf: ({ requests }) => requests.budget,
     claim({ requests }, call, bytes, settle) {
       const share = call.connection.account.requests;
@@ -114,9 +117,7 @@ class Load {
     const { sizes, claim } = this.#instance;
     for (const [client, own] of this.open) {
       if (client.closesAtStep === step) {
-        // Its calls do not say that they are gone.
-        own.connection.account.close();
-        this.open.delete(client);
+        this.close(client);
         continue;
       }
       const due = own.running.filter(({ endsAtStep = Infinity }) => endsAtStep <= step);
@@ -134,6 +135,14 @@ class Load {
       });
     }
     await this.clock.pass(stepMs);
+  }
+
+  /** Otherwise its calls do not say that they are gone. */
+  close(client: Client): void {
+    const { connection, running = [] } = this.open.get(client) ?? {};
+    connection?.account.close();
+    if (this.#instance.outlastsConnection) for (const { call } of running) call.gone();
+    this.open.delete(client);
   }
 
   /** The granted calls of open connections hold all that counts, and that is within the limit. */
@@ -169,8 +178,7 @@ for (const [name, instance] of Object.entries(instances)) {
           // A rotation takes at most 8 turns of 5 steps.
           for (const [client, { ended }] of load.open)
             if (ended === 0) throw new Error(`${JSON.stringify(client)} has starved`);
-          for (const { connection } of load.open.values()) connection.account.close();
-          load.open.clear();
+          for (const client of all) load.close(client);
           await load.clock.pass(stepMs);
           load.checkBytes();
         },
@@ -179,6 +187,16 @@ for (const [name, instance] of Object.entries(instances)) {
     },
   );
 }
+
+t.test('a request that runs on keeps its reservation when its connection closes', async (t) => {
+  const { memory } = new Load(instances['requests'] as Instance, []);
+  const call = new PlainCall('grpc', newConnection(memory));
+  instances['requests']?.claim(memory, call, MiB, () => undefined);
+  call.connection.account.close();
+  t.equal(memory.requests.budget.bytes, MiB);
+  call.gone();
+  t.equal(memory.requests.budget.bytes, 0);
+});
 
 /** A budget of 100 bytes. Claims of up to 5 pass. */
 function small() {

@@ -1,5 +1,5 @@
 import type { Clock } from '../../../src/base/clock.js';
-import type { Share } from '../../../src/rpc/budget.js';
+import type { Claim, Share } from '../../../src/rpc/budget.js';
 import { ResponseMemory } from '../../../src/rpc/response-budget.js';
 import type { Coverage } from './coverage.js';
 
@@ -22,8 +22,8 @@ export class TinyResponseMemory extends ResponseMemory {
     else this.clock.after(fetchMs, () => super.count(share, bytes));
   }
 
-  override enqueue(share: Share): void {
+  override enqueue(share: Share, claim: Claim): void {
     this.#coverage.count('response waited for memory');
-    super.enqueue(share);
+    super.enqueue(share, claim);
   }
 }
