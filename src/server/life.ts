@@ -219,9 +219,11 @@ export function lifeStep(state: LifeState, input: LifeInput, now: number): Step 
     ) ?? [];
   assert(next !== undefined && why !== undefined, 'an input has a transition', { from, trigger });
   const effects = effectsOf(state, input, next);
+  // Also if a signal ends the restart: a supervisor may start the server again, and the operator must know that it then rejoins.
+  const isRemoved = state.phase.type === 'restarting' && state.phase.restart.type === 'removed';
   state.phase = next;
   const events: LifeEvent[] = [{ type: 'PhaseChanged', from, to: next.type, why }];
-  if (next.type === 'removed') events.push({ type: 'RemovedFromCluster' });
+  if (isRemoved) events.push({ type: 'RemovedFromCluster' });
   return { events, effects };
 }
 

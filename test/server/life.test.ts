@@ -156,6 +156,12 @@ t.test('a change of phase is an event', async (t) => {
   ]);
 });
 
+t.test('a signal does not hide a removal', async (t) => {
+  const state = stateIn(restarting({ type: 'removed' }));
+  const { events } = lifeStep(state, { type: 'Signalled', leaves: true }, now);
+  t.same(events.at(-1), { type: 'RemovedFromCluster' });
+});
+
 t.test('an input without a transition fails an assertion', async (t) => {
   const wrong: readonly (readonly [Plain, LifeInput])[] = [
     ['empty', { type: 'Listening' }],
