@@ -340,7 +340,7 @@ groups:
             and ignoring (state) (keychaindb_raft_is_leader == 1 and keychaindb_witnesses == 1 and keychaindb_min_copies == 1)) == 1
         for: 1m
         labels:
-          severity: critical
+          severity: warning
         annotations:
           summary: "writes have one copy"
           description: "One server goes on with the witness. If its disk dies, the writes since the other server left are lost."

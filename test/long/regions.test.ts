@@ -189,6 +189,9 @@ t.test('status tells when a witness lets writes have one copy', async (t) => {
   const { servers, copies } = await sites.status('all run', (report) => report.healthy);
   t.match(servers.at(-1), { id: 'w', state: 'voting', role: 'witness' });
   t.same(copies, { count: 2, minimum: 1, mayStop: ['s1', 's2', 'w'] });
+  const metrics = await (await fetch(`http://${sites.address('w')}/metrics`)).text();
+  for (const name of ['witnesses', 'raft_members_outside_chain'])
+    t.match(metrics, new RegExp(`^keychaindb_${name}(\\{.*\\})? 1$`, 'm'));
   await sites.stop('s2');
   await sites.status('s1 is alone', ({ problems }) =>
     problems.some(({ kind, id }) => kind === 'one-copy' && id === 's1'),
