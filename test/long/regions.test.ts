@@ -192,6 +192,7 @@ t.test('status tells when a witness lets writes have one copy', async (t) => {
   const metrics = await (await fetch(`http://${sites.address('w')}/metrics`)).text();
   for (const name of ['witnesses', 'raft_members_outside_chain'])
     t.match(metrics, new RegExp(`^keychaindb_${name}(\\{.*\\})? 1$`, 'm'));
+  t.equal((await sites.run('status', '--endpoints', sites.address('w', true))).code, 0);
   await sites.stop('s2');
   await sites.status('s1 is alone', ({ problems }) =>
     problems.some(({ kind, id }) => kind === 'one-copy' && id === 's1'),
