@@ -96,15 +96,52 @@ export class HeapReserve {
   }
 }
 
-/** The heap after the last full collection. Its present size says little: most of that may be garbage. */
-class LiveHeap {
-  #bytesMax = allowedHeapBytes();
-  #limitBytes = memoryLimitBytes();
+/**
+ * The heap after the last full collection. Its present size says little: most of that may be garbage. V8's own collections overstate it,
+ * too, because they run beside the program and keep what it allocates meanwhile. So the heap counts as full only when a collection that
+ * stops the program has shown that.
+ */
+export class HeapGauge {
+  readonly #collect: () => number;
   #bytes = 0;
   /** After the collection before the last one. */
   #bytesBefore = 0;
   #collectedAt = 0;
+  #isFull = false;
+
+  /** @param collect collects all garbage at once, and returns the bytes that are left */
+  constructor(collect: () => number) {
+    this.#collect = collect;
+  }
+
+  collected(bytes: number): void {
+    [this.#bytesBefore, this.#bytes] = [this.#bytes, bytes];
+  }
+
+  /** @param now monotonic milliseconds */
+  read(now: number, fullBytes: number): number {
+    // One large request may fill the heap for a moment. After two collections in a row, the heap may be growing fast.
+    const unconfirmedMs = this.#bytesBefore < fullBytes ? confirmMs : 0;
+    // While writes are refused, little is allocated: V8 would not collect the keys that were deleted meanwhile.
+    const isDue = now - this.#collectedAt >= (this.#isFull ? collectMs : unconfirmedMs);
+    if (this.#bytes >= fullBytes && isDue) {
+      this.#bytes = this.#collect();
+      [this.#collectedAt, this.#isFull] = [now, true];
+    }
+    if (this.#bytes < fullBytes) [this.#collectedAt, this.#isFull] = [now, false];
+    return this.#isFull ? this.#bytes : Math.min(this.#bytes, Math.ceil(fullBytes) - 1);
+  }
+}
+
+/** The heap of this process, and its limit. */
+class LiveHeap {
+  #bytesMax = allowedHeapBytes();
+  #limitBytes = memoryLimitBytes();
   readonly #reserve: HeapReserve;
+  readonly #gauge = new HeapGauge(() => {
+    collect('all');
+    return oldBytes();
+  });
 
   constructor(reserve: HeapReserve) {
     this.#reserve = reserve;
@@ -113,9 +150,10 @@ class LiveHeap {
         .getEntries()
         .map((entry) => (entry as { detail?: { kind: number } }).detail?.kind);
       if (!kinds.includes(constants.NODE_PERFORMANCE_GC_MAJOR)) return;
-      [this.#bytesBefore, this.#bytes] = [this.#bytes, oldBytes()];
+      const bytes = oldBytes();
+      this.#gauge.collected(bytes);
       this.#bytesMax = allowedHeapBytes();
-      reserve.collected(this.#bytes);
+      reserve.collected(bytes);
     }).observe({ entryTypes: ['gc'] });
   }
 
@@ -125,17 +163,7 @@ class LiveHeap {
       [this.#limitBytes, this.#bytesMax] = [memoryLimitBytes(), allowedHeapBytes()];
     // 0 would mean that the limit is not known.
     const heapBytesMax = Math.max(1, this.#bytesMax - this.#reserve.bytes);
-    const fullBytes = heapFullShare * heapBytesMax;
-    // One large request may fill the heap for a moment. So it counts as full only after two collections in a row.
-    const isUnconfirmed = this.#bytes >= fullBytes && this.#bytesBefore < fullBytes;
-    // While writes are refused, little is allocated: V8 would not collect the keys that were deleted meanwhile.
-    if (this.#bytes < fullBytes) this.#collectedAt = now;
-    else if (now - this.#collectedAt >= (isUnconfirmed ? confirmMs : collectMs)) {
-      this.#collectedAt = now;
-      collect('all');
-    }
-    const heapBytes = isUnconfirmed ? Math.ceil(fullBytes) - 1 : this.#bytes;
-    return { heapBytes, heapBytesMax };
+    return { heapBytes: this.#gauge.read(now, heapFullShare * heapBytesMax), heapBytesMax };
   }
 }
 
