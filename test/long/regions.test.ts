@@ -87,7 +87,7 @@ class Sites {
     const samples = samplesOf(section);
     this.t.ok(samples.length > 0, heading);
     for (const sample of samples) {
-      const named = /^# On (.*)/.exec(sample.text)?.[1]?.match(/\b([a-z]\d|w)\b/g);
+      const named = /^# (?:On|For) (.*)/.exec(sample.text)?.[1]?.match(/\b([a-z]\d|w)\b/g);
       for (const id of named ?? ['']) {
         for (const [line = '', ...shown] of commandsOf(sample))
           if (!line.startsWith('#')) await this.#type(id, line, shown);
@@ -183,7 +183,7 @@ t.test('five servers keep three copies and five votes', async (t) => {
 });
 
 t.test('status tells when a witness lets writes have one copy', async (t) => {
-  const sites = await Sites.of(t, { PAIR: ['s1', 's2', 'w'] });
+  const sites = await Sites.of(t, { ALL: ['s1', 's2', 'w'] });
   await sites.follow('Two servers and a witness');
   t.equal((await sites.run('chain', 'min-copies', '0')).code, 0);
   const { servers, copies } = await sites.status('all run', (report) => report.healthy);
@@ -200,7 +200,7 @@ t.test('status tells when a witness lets writes have one copy', async (t) => {
   t.equal((await sites.run('put', 'with', 'one copy')).code, 0);
 });
 
-t.test('the members move to another region, and back when that is lost', async (t) => {
+t.test('replicas take over from a lost region, and the members move back later', async (t) => {
   const [EAST, WEST] = [
     ['e1', 'e2', 'e3'],
     ['w1', 'w2', 'w3'],
@@ -213,18 +213,19 @@ t.test('the members move to another region, and back when that is lost', async (
     });
   await sites.follow('Replicas in another region');
   t.same((await rules(EAST)).advice, []);
-  const check = write(t, sites);
-  await sites.follow('A planned switch');
-  t.equal((await rules(WEST)).copies.minimum, 2);
-  await check();
 
   await sites.run('put', 'before', 'the loss');
-  await sites.status('the replicas have it', ({ nodes }) => nodes.every(({ lag }) => lag === 0));
-  for (const id of EAST) await sites.run('get', 'before', '--endpoints', sites.address(id));
-  await Promise.all(WEST.map((id) => sites.stop(id)));
+  // A strong read at a replica returns only when that has the write.
+  for (const id of WEST) await sites.run('get', 'before', '--endpoints', sites.address(id));
+  await Promise.all(EAST.map((id) => sites.stop(id)));
   await sites.follow('A lost region');
   await sites.follow('Its return');
-  t.equal((await rules(EAST)).copies.minimum, 2);
-  const read = await sites.run('get', 'before', '--endpoints', sites.address('w1'));
+  t.equal((await rules(WEST)).copies.minimum, 2);
+  const read = await sites.run('get', 'before', '--endpoints', sites.address('e1'));
   t.equal(read.stdout.trim(), 'the loss');
+
+  const check = write(t, sites);
+  await sites.follow('A planned switch');
+  t.equal((await rules(EAST)).copies.minimum, 2);
+  await check();
 });
