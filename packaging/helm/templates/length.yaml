@@ -25,7 +25,8 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
   backoffLimit: 1
-  activeDeadlineSeconds: 900
+  # It must not set a length after Helm has given up, and a later upgrade has taken the length back.
+  activeDeadlineSeconds: 280
   ttlSecondsAfterFinished: 3600
   template:
     metadata:
