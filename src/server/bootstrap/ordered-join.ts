@@ -38,7 +38,7 @@ export class OrderedServer {
 
   /** Returns the last step; undefined: it is not admitted yet. Rejects with a refusal that lasts. */
   async attempt(): Promise<TakenStep | undefined> {
-    const { address, host } = this.#own;
+    const { id, address, replaces, host } = this.#own;
     const { cluster } = host.handshake;
     try {
       if (cluster.hex === '') cluster.adopt(await clusterAt(this.#addresses, host));
@@ -50,6 +50,10 @@ export class OrderedServer {
       return await this.#join.obey(this.#admin);
     } catch (thrown) {
       const error = KeychainError.from(thrown);
+      if (error.reason === 'MEMBER_EXISTS' && replaces === undefined && !this.#hasData) {
+        const message = `${error.message}. If its disk is lost, start it once with --replace ${id}`;
+        throw new KeychainError(error.reason, message, error.metadata);
+      }
       if (!isUnanswered(error) && !['MEMBER_BEHIND', 'STALE_EPOCH'].includes(error.reason))
         throw error;
       this.#reason.set(`not admitted yet: ${error.message}`);
