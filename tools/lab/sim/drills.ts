@@ -138,6 +138,10 @@ export class Drills {
     machine.replaces = true;
     await cluster.pass(this.#random.between(0, 2_000));
     cluster.start(machine);
+    await cluster.until(`${machine.id} has its vote again`, () => {
+      const { raft } = machine;
+      return raft !== undefined && isVoter(raft.appliedEntry.group, raft.id);
+    });
     await this.#heal();
     if (isOutside) cluster.coverage.count('vote regained outside the chain');
   }
