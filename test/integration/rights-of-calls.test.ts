@@ -409,6 +409,7 @@ const ofRoutes: Readonly<
   'POST /v1/chain/recover': ['root', () => ['', '{}']],
   'POST /v1/chain/choose': ['root', () => ['', '{}']],
   'PUT /v1/chain/length': ['root', () => ['', '{}']],
+  'PUT /v1/chain/zones': ['root', () => ['', '{}']],
   'PUT /v1/chain/min-copies': ['root', () => ['', '{}']],
   'POST /v1/cluster/members': ['root', () => ['', '{}']],
   'DELETE /v1/cluster/members/': ['root', () => ['nobody']],

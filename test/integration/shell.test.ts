@@ -32,7 +32,7 @@ t.test('Tab completes verbs, flags, their values and keys', async (t) => {
   const keysLike = async (prefix: string) => keys.filter((key) => key.startsWith(prefix));
   const cases: readonly (readonly [line: string, found: readonly string[], typed: string])[] = [
     ['statu', ['status '], 'statu'],
-    ['chain re', ['remove', 'recover', 'reorder'], 're'],
+    ['chain re', ['recover', 'reorder', 'remove'], 're'],
     ['get jo', ['jobs/', 'joy'], 'jo'],
     ['get jobs/', ['jobs/1', 'jobs/2'], 'jobs/'],
     ["get 'jobs d", ["'jobs done'"], "'jobs d"],
