@@ -96,6 +96,8 @@ const asked: Readonly<Record<string, (verbs: ClusterVerbs, ms: number) => Promis
   chooseCopy: (verbs, ms) => verbs.chooseCopy({ id: 'n1', expectedEpoch: 0 }, ms),
   setChainLength: (verbs, ms) => verbs.setChainLength({ length: 3, expectedEpoch: 0 }, ms),
   setMinCopies: (verbs, ms) => verbs.setMinCopies({ count: 2, expectedEpoch: 0 }, ms),
+  setChainZones: (verbs, ms) => verbs.setChainZones({ zones: ['a'], expectedEpoch: 0 }, ms),
+  addWitness: (verbs, ms) => verbs.addWitness({ id: 'w', address: 'a:3' }, ms),
   changeEtcdMember: (verbs, ms) =>
     verbs.changeEtcdMember({ id: '1', node: '', change: undefined }, ms),
   joinCluster: (verbs, ms) => verbs.joinCluster('c4', 'a:2', ms),
