@@ -2,6 +2,8 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { connect, type KeychainClient, KeychainError } from '../../../src/client/client.js';
 import { StandbyMode } from '../../../src/gen/keychaindb/v1/auth.js';
+import { isServing, nodesOf } from '../../../src/model/view.js';
+import { until } from '../base/until.js';
 import { Lab } from '../processes/cluster.js';
 import type { Caller } from './entrances.js';
 import { Transports } from './transports.js';
@@ -134,6 +136,7 @@ export class FuzzedCluster {
       admin.token(),
     ]);
     if (view.length !== 0) await admin.setChainLength(0);
+    if (view.witness !== undefined) await admin.removeMember(view.witness.id);
     for (const { id } of [...view.members, ...view.others])
       if (!nodes.includes(id)) await admin.removeMember(id);
     const init = { method: 'DELETE', headers: token === undefined ? {} : { token } };
@@ -146,6 +149,10 @@ export class FuzzedCluster {
   /** All that a request can change, except the key of the bystanders. */
   async state(): Promise<string> {
     const { admin } = this;
+    // After a length of 1, the minimum of copies rises by itself when the other member is back.
+    const isSettled = async (): Promise<boolean> =>
+      nodesOf(await admin.members()).every((m) => !nodes.includes(m.id) || m.spare || isServing(m));
+    await until('the members serve', isSettled, 120_000);
     const [{ entries }, { leases }, { authRevision }, { historyFrom }, view, group] =
       await Promise.all([
         admin.range({ keysOnly: true }),
@@ -168,6 +175,8 @@ export class FuzzedCluster {
       historyFrom,
       members,
       view.length,
+      view.zones,
+      view.witness,
       view.minCopies,
       Object.keys(group.members).sort(),
     ]);
