@@ -36,6 +36,7 @@ const entriesMax = 512;
 export class AddressBook {
   readonly #clock: Pick<Clock, 'after'>;
   #listed: readonly Listed[] = [];
+  #coordinators: readonly string[] = [];
   /** By address, the id that has advertised it last. Views do not list separate coordinators. */
   readonly #advertised = new Map<string, string>();
   /** By name. */
@@ -53,6 +54,11 @@ export class AddressBook {
     this.#listed = nodes;
   }
 
+  /** @param addresses host:port, as the coordinators have announced them last. Nodes do not learn their ids. */
+  expectCoordinators(addresses: readonly string[]): void {
+    this.#coordinators = addresses;
+  }
+
   /** A process of this cluster has called or answered. */
   met({ id, address }: Introduced): void {
     if (id !== undefined && address !== undefined) putNewest(this.#advertised, address, id);
@@ -63,7 +69,9 @@ export class AddressBook {
     if (id === undefined || address === dialed) return undefined;
     const listed = this.#listed.flatMap((node) => (node.address === dialed ? node.id : []));
     const owners = listed.concat(this.#advertised.get(dialed) ?? []);
-    return owners.includes(id) ? undefined : owners[0];
+    if (owners.length > 0) return owners.includes(id) ? undefined : owners[0];
+    const areCoordinators = [dialed, address].every((at) => this.#coordinators.includes(at ?? ''));
+    return areCoordinators ? 'another coordinator' : undefined;
   }
 
   /** A connection to this host:port has reached the IP address `ip`. @param isMeant the right process has answered there */

@@ -100,3 +100,13 @@ t.test('callers cannot make the book grow without bound', async (t) => {
   t.equal(book.meantInstead('host-0:1', { id: 'y', address: 'y:1' }), undefined);
   t.equal(book.meantInstead('host-999:1', { id: 'y', address: 'y:1' }), 'x');
 });
+
+t.test('no coordinator answers for another, even if neither was met yet', async (t) => {
+  const book = new AddressBook(new ManualClock());
+  const first = { id: 'c1', address: 'c1:1' };
+  t.equal(book.meantInstead('c2:1', first), undefined, 'it may be an alias');
+  book.expectCoordinators(['c1:1', 'c2:1']);
+  t.equal(book.meantInstead('c2:1', first), 'another coordinator');
+  t.equal(book.meantInstead('alias:1', first), undefined);
+  t.equal(book.meantInstead('c2:1', { id: 'c1', address: 'c2:1' }), undefined, 'it has moved');
+});

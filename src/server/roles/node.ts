@@ -97,6 +97,7 @@ export class NodeRole {
     this.id = id;
     this.#plan = plan;
     this.#announced = folder.contact?.coordinators ?? [];
+    host.handshake.peers.expectCoordinators(this.#announced);
     this.#config = config;
     this.#host = host;
     this.#clusterClock = new ClusterClock(clock);
@@ -358,6 +359,7 @@ export class NodeRole {
     const isOld = view.epoch < (this.#current?.view?.epoch ?? 0);
     if (isOld || coordinators.join() === this.#announced.join()) return;
     this.#announced = coordinators;
+    this.#host.handshake.peers.expectCoordinators(coordinators);
     const contact = { clusterId: toHex(view.clusterId), coordinators };
     this.#plan.folder.storeContact(contact).catch(this.#host.fatal);
   }
