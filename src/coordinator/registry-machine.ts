@@ -4,6 +4,7 @@ import { assert } from '../base/assert.js';
 import { RegistryCommand, RegistryResult, View } from '../gen/keychaindb/v1/coordinator.js';
 import type { Envelope } from '../gen/keychaindb/v1/log.js';
 import type { CommittedEntry, ReplicatedStateMachine } from '../raft/raft.js';
+import { type DurableState, snapshotId } from '../raft/state.js';
 import { RecentChanges } from './recent-changes.js';
 import { assertView } from './registry/invariants.js';
 import { decide } from './registry/registry.js';
@@ -80,6 +81,13 @@ export function replayEntries(
   let state = from;
   for (const entry of entries) state = replayEntry(state, entry)?.state ?? state;
   return state;
+}
+
+/** The registry after the last entry that a coordinator has stored. That entry may be uncommitted. */
+export function storedRegistry({ snapshot, log }: DurableState): RegistryState {
+  const blocks = log.between(snapshotId(snapshot).index + 1, log.last.index);
+  const entries = blocks.flatMap((block) => block.entries);
+  return replayEntries(entries, snapshot && decodeRegistry(snapshot.state));
 }
 
 /** SHA-256 in hex of the registry: equal at two coordinators that have applied the same entries. */

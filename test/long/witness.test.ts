@@ -4,6 +4,7 @@ import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
 import { until } from '../../tools/lab/base/until.js';
 import { Lab, main } from '../../tools/lab/processes/cluster.js';
+import { restoreInto } from '../../tools/lab/processes/restored.js';
 
 /* V1 on real processes: two servers and a witness, which is the first of the list in order. */
 
@@ -131,4 +132,24 @@ t.test('servers restore their archive, although the witness is first', async (t)
   lab.start('w');
   await lab.ready();
   t.equal(await textOf(lab, 'key'), 'archived');
+});
+
+t.test('a server restored from a file waits until the witness is emptied', async (t) => {
+  const lab = await planned(t);
+  await lab.launch();
+  await lab.clientOf('s1').put('key', 'saved', { timeoutMs });
+  const file = join(lab.dir, 'backup');
+  await command(lab, 'snapshot', 'save', file);
+  await Promise.all([lab.wipe('s1'), lab.wipe('s2')]);
+  await restoreInto(lab, 's2', 'snapshot', 'restore', file);
+  for (const id of ['s1', 's2']) lab.start(id);
+  await lab.logs('s2', /holds a restored backup, but w at .* runs in cluster/);
+  await lab.logs('s1', /Only the witness w answers/);
+  await lab.wipe('w');
+  lab.start('w');
+  await lab.ready();
+  await lab.serving(['s1', 's2']);
+  await hasVoters(lab, /^s1(-\d)?,s2,w(-\d)?$/);
+  await lab.kill('s2');
+  t.equal(await textOf(lab, 'key'), 'saved', 'the other server and the witness go on');
 });

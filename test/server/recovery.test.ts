@@ -135,6 +135,27 @@ for (const isDown of [false, true]) {
   });
 }
 
+t.test('a restarted witness tells a recovery that the surviving copy is outdated', async (t) => {
+  const world = new Script(7, { layout: layouts['2+2+witness'], watchers: 0, leaseHolders: 0 });
+  const [quorum, s1] = [new LostQuorum(world, world.clients), world.named('s1')];
+  world.startAll();
+  await quorum.bringBack([]);
+  for (const id of ['s1', 's3']) world.crash({ id }, true);
+  await world.until(
+    'the other site goes on',
+    () => world.named('s2').node?.view?.members.length === 2,
+  );
+  for (const id of ['s2', 's4', 'w']) world.crash({ id }, true);
+  for (const id of ['s1', 'w']) world.start(world.named(id));
+  let plan: unknown;
+  await world.until('the witness takes part in a plan', async () => {
+    const answer = await quorum.ask(s1);
+    plan = answer;
+    return !(answer instanceof KeychainError) && answer.rejoining.includes('w');
+  });
+  t.match(plan, { kept: 's1', wasServing: false });
+});
+
 for (let count = 0; count < Number(process.env['SEEDS'] ?? 2); count += 1) {
   const random = new SeededRandom(first + count);
   const voters = random.pick([1, 3, 3, 3, 5]);

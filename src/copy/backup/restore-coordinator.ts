@@ -8,7 +8,7 @@ import { rememberSeen } from '../../chain/store/node-store.js';
 import { foundLoneGroup, registryOf, rethrow } from '../../coordinator/lone-group.js';
 import { checkMember } from '../../coordinator/registry/member-name.js';
 import { decodeRegistry, encodeRegistry } from '../../coordinator/registry/registry-state.js';
-import { replayEntries } from '../../coordinator/registry-machine.js';
+import { storedRegistry } from '../../coordinator/registry-machine.js';
 import type { SnapshotClusterResponse } from '../../gen/keychaindb/v1/coordinator.js';
 import { readIdentity, refuseNewer } from '../../log/directory/data-folder.js';
 import { everything, type StorageEngine } from '../../log/engine/engine.js';
@@ -98,13 +98,7 @@ async function ofFolder(dir: string): Promise<SnapshotClusterResponse> {
       throw new KeychainError('CORRUPT', `the log in ${dir} is damaged: ${damage.message}`);
     }
     const durable = await readDurable(store);
-    const { snapshot } = durable;
-    const from = snapshot === undefined ? undefined : decodeRegistry(snapshot.state);
-    const blocks = durable.log.between(snapshotId(snapshot).index + 1, durable.log.last.index);
-    const registry = replayEntries(
-      blocks.flatMap(({ entries }) => entries),
-      from,
-    );
+    const registry = storedRegistry(durable);
     const { group } = currentGroup(durable);
     const at = durable.log.last.index === 0 ? origin : durable.log.last;
     const state = encodeRegistry(registry);

@@ -2,10 +2,10 @@ import { join } from 'node:path';
 import { equalBytes, toHex } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { decodeRegistry } from '../../coordinator/registry/registry-state.js';
-import { replayEntries } from '../../coordinator/registry-machine.js';
+import { storedRegistry } from '../../coordinator/registry-machine.js';
 import type { DataFolder, FolderKind } from '../../log/directory/data-folder.js';
 import { isBlank } from '../../raft/durable-record.js';
-import { currentGroup, snapshotId } from '../../raft/state.js';
+import { currentGroup } from '../../raft/state.js';
 import type { ServerConfig } from '../config.js';
 import type { Directories, Host } from '../host.js';
 import { clusterIn, type StoredCluster, storedCluster } from '../stored-cluster.js';
@@ -104,11 +104,7 @@ async function hasStore(kind: FolderKind, { config, dirs, host }: Starting): Pro
 
 /** V1: a witness knows its cluster from its vote, or from the contact that a recovery has left in its place. */
 function clusterOfWitness({ folder, durable }: VoteStore): StoredCluster {
-  const { snapshot, log } = durable;
-  const blocks = log.between(snapshotId(snapshot).index + 1, log.last.index);
-  const entries = blocks.flatMap((block) => block.entries);
-  // The last entries may be uncommitted, so this view is good only for its addresses.
-  const { view } = replayEntries(entries, snapshot && decodeRegistry(snapshot.state));
+  const { view } = storedRegistry(durable);
   const voters = currentGroup(durable).group.members.map(({ address }) => address);
   const coordinators = voters.length > 0 ? voters : (folder.contact?.coordinators ?? []);
   const clusterId = toHex(folder.clusterId) || (folder.contact?.clusterId ?? '');

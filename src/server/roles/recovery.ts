@@ -1,5 +1,6 @@
 import { KeychainError } from '../../base/errors.js';
 import { wallOf } from '../../chain/ledger/log-time.js';
+import { storedRegistry } from '../../coordinator/registry-machine.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import {
   type RecoverRequest,
@@ -111,12 +112,12 @@ export class Recovery {
   }
 
   #own(): Survivor {
-    const { id, node, coordinator, address, storedView } = this.#parts;
+    const { id, node, coordinator, address } = this.#parts;
     return {
       id,
       address,
       clusterId: this.#host.handshake.cluster.id,
-      view: node ? (node.current?.state.seen ?? storedView) : coordinator?.coordinator.view,
+      view: this.#view(),
       coordinator: coordinator?.id ?? '',
       group: coordinator?.raft.status.group,
       hasLeader: this.#hasLeader,
@@ -125,6 +126,17 @@ export class Recovery {
       hasFallback: node?.store.hasFallback,
       wallMs: this.#host.clock.wall(),
     };
+  }
+
+  /**
+   * A witness reads its log to the end, since it applies nothing after a start until a leader speaks. It may be the only one to know
+   * that the chain has gone on without the surviving copy. An eviction that was never committed only makes the plan warn of more.
+   */
+  #view(): View | undefined {
+    const { node, coordinator, storedView } = this.#parts;
+    if (node !== undefined) return node.current?.state.seen ?? storedView;
+    const view = coordinator && storedRegistry(coordinator.raft.state.durable).view;
+    return view?.clusterId.byteLength ? view : undefined;
   }
 
   #copy(): SurvivingCopy | undefined {

@@ -19,7 +19,6 @@ import { CoordinatorService, type View } from '../../gen/keychaindb/v1/coordinat
 import { Succession } from '../../gen/keychaindb/v1/recovery.js';
 import { type DescribeResponse, ServerService } from '../../gen/keychaindb/v1/server.js';
 import type { OfKind } from '../../log/loop/subscribers.js';
-import { everyoneIn } from '../../model/view.js';
 import type { Listener } from '../../net/http/endpoint.js';
 import { type HealthCheck, healthRoutes, isServerReady } from '../../net/http/health.js';
 import { bindRoutes } from '../../net/http/route.js';
@@ -223,7 +222,7 @@ class Server {
       const node = this.#openNode(ofNode, plan.stored?.view, this.#hostOf('node', folder.id));
       network.offer(address, node.methods);
     }
-    if (config.witness !== undefined) this.#openWitness(plan.stored?.view);
+    if (config.witness !== undefined) this.#openWitness();
     if (config.proxy !== undefined) this.#openProxy(config.proxy, this.#hostOf('proxy', id));
   }
 
@@ -269,15 +268,13 @@ class Server {
     return node;
   }
 
-  #openWitness(storedView: View | undefined): void {
+  #openWitness(): void {
     const { id, named } = this.#own;
     this.#witness = new WitnessRole(this.#own, this.#coordinator);
-    // After a start without a leader, the coordinator may not have applied the view that names the replicas.
-    const stored = storedView === undefined ? [] : everyoneIn(storedView).map((m) => m.address);
     this.#openRecovery({
       id,
       storedView: undefined,
-      others: () => [...named, ...this.#coordinators, ...stored],
+      others: () => [...named, ...this.#coordinators],
       leave: async (unstored) => this.#restart({ type: 'recovered', unstored }),
     });
   }

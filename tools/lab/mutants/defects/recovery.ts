@@ -48,6 +48,13 @@ export const recovery: readonly Mutant[] = [
     'if (own.isServer && !own.witness && stored !== undefined)',
   ),
   one(
+    'a restarted witness hides the evictions in its log from a recovery',
+    'V1, R36',
+    'server/roles/recovery.ts',
+    'storedRegistry(coordinator.raft.state.durable).view',
+    'coordinator.coordinator.view',
+  ),
+  one(
     'a running witness never looks for a successor',
     'V1, R36',
     'server/roles/server.ts',
