@@ -121,6 +121,7 @@ t.test('a row has the median of the ratios of its rounds, with their spread', as
     '2.00 (1.00 to 3.00)',
     '≥ 1',
   ]);
+  t.equal(rowOf('put:1', 20_000, [[at(3), at(1_000)]])[3], '0.003 (0.003 to 0.003)');
 });
 
 t.test('each sample of perf counts for one kind of work', async (t) => {

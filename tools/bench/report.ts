@@ -70,10 +70,11 @@ export function compare<Figure extends string>(
   const medianOf = (side: 0 | 1): string => shown(median(rounds.map((pair) => pair[side][figure])));
   const ratios = rounds.map(([one, other]) => one[figure] / other[figure]);
   const [ratio, least, most] = [median(ratios), Math.min(...ratios), Math.max(...ratios)];
+  const text = (each: number): string => each.toFixed(ratio < 0.02 ? 3 : 2);
   return {
     medians: [medianOf(0), medianOf(1)],
     ratio,
-    spread: `${ratio.toFixed(2)} (${least.toFixed(2)} to ${most.toFixed(2)})`,
+    spread: `${text(ratio)} (${text(least)} to ${text(most)})`,
   };
 }
 
