@@ -40,7 +40,7 @@ t.test('a head that dies stops the writes until the others go on without it', as
   t.same(
     happeningsOf(samples).map(({ at, text }) => `${at} ${text}`),
     [
-      '3000 Writes go on, after about 1.7 s',
+      '3000 Writes go on, after at most 1.7 s',
       '2500 b is now the only node',
       '2500 a was evicted from the chain',
       '2000 a, the head, is silent',

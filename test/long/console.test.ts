@@ -61,11 +61,11 @@ async function losesHead(t: Test, { lab, page, head, see }: Scene): Promise<void
   // If the head has led the coordinators, the page first calls it silent.
   const evicted = new RegExp(`${head}(, the head,)? was evicted from the chain`);
   await see(evicted);
-  await see(/Writes go on, after about/);
+  await see(/Writes go on, after at most/);
   await see(new RegExp(`keychaindb member remove .*${head}`));
   await page.reload();
   await see(evicted);
-  await see(/Writes go on, after about/);
+  await see(/Writes go on, after at most/);
   await shoot(page, 'loss');
   t.same(await barriersIn(page), []);
   lab.start(head);

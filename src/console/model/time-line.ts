@@ -95,7 +95,10 @@ function stretchesOf(id: string, samples: readonly Sample[]): readonly Stretch[]
   return stretches;
 }
 
-/** Writes need every serving node: they stop when one is lost, until the others take part in a chain without it. */
+/**
+ * Writes need every serving node: they stop when one is lost, until the others take part in a chain without it. A gap is an upper
+ * bound: it lasts from the node's last sign of life to the first sample that shows the new chain.
+ */
 export function writeGapsOf(samples: readonly Sample[]): readonly WriteGap[] {
   const gaps: WriteGap[] = [];
   let open: WriteGap | undefined;
@@ -159,7 +162,7 @@ export function happeningsOf(
   const gaps = writeGapsOf(samples).flatMap(({ from, to, lost: id }): Happening[] =>
     to === undefined || to === from
       ? []
-      : [{ at: to, id, text: `Writes go on, after about ${secondsOf(to - from)}`, tone: 'good' }],
+      : [{ at: to, id, text: `Writes go on, after at most ${secondsOf(to - from)}`, tone: 'good' }],
   );
   // A loss causes the other changes that have the same time, so the loss counts as the oldest.
   const isLoss = ({ tone }: Happening): number => Number(tone === 'bad');
