@@ -207,8 +207,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.id }} began {{ $value | humanize }} incarnations in 10 minutes"
-          description: "It is taken out and comes back again and again."
+          summary: "{{ $labels.id }} restarted or was evicted {{ $value | humanize }} times in 10 minutes"
+          description: "It leaves the chain and rejoins again and again."
           runbook: docs/alerts.md#nodeflaps
       - alert: SpansDropped
         expr: "rate(keychaindb_spans_dropped_total[5m]) > 0"

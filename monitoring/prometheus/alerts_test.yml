@@ -324,8 +324,8 @@ tests:
               role: node
               id: node-1
             exp_annotations:
-              summary: node-1 began 4 incarnations in 10 minutes
-              description: It is taken out and comes back again and again.
+              summary: node-1 restarted or was evicted 4 times in 10 minutes
+              description: It leaves the chain and rejoins again and again.
               runbook: docs/alerts.md#nodeflaps
   - name: one stall among many samples
     interval: 5s

@@ -66,7 +66,7 @@ export function boundsFor(limitBytes: number) {
   return {
     streams: { what: 'open streams', all: heapPoolBytes },
     requests: { what: 'requests still being received', all: scaled(64, 16) },
-    waiting: { what: 'requests that wait for their turn', all: scaled(128, 16) },
+    waiting: { what: 'queued requests', all: scaled(128, 16) },
     operations: { what: 'requests under way', all: scaled(128, 24) },
     responses: { what: 'large responses', all: scaled(128, 16), each: 16 * MiB },
     streamedPages: { what: '`RangeStream` responses (counted as large responses)', each: 64 * MiB },
@@ -93,7 +93,7 @@ export function boundsFor(limitBytes: number) {
     backupChanges: { what: 'writes made during a backup', each: 16 * MiB },
     logLines: { what: 'unwritten log lines', all: MiB },
     recentBlocks: { what: 'cache of the newest writes', all: 4 * MiB },
-    logSummaries: { what: 'summaries of the log, for compactions', all: scaled(16, 2) },
+    logSummaries: { what: 'cache for compactions', all: scaled(16, 2) },
     writeBuffers: { what: 'write buffers of the store', all: Math.min(32 * MiB, scaled(64, 16)) },
     valueCache: { what: 'value cache, by default', all: Math.min(limitBytes / 4, 2_048 * MiB) },
   } as const satisfies Record<string, MemoryBound>;

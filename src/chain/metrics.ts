@@ -49,15 +49,15 @@ const ofState: MetricTable<NodeState> = {
   sessions: ['Clients whose outcomes are kept.', (s) => s.ledger.sessions.size],
   leases: ['Leases of clients.', (s) => s.ledger.leases.granted.size],
   tail_queries_sent_total: [
-    'Watermark queries to the tail, of this incarnation.',
+    'Watermark queries to the tail, since the last start or eviction.',
     (s) => s.counters.queriesSent,
   ],
   tail_queries_answered_total: [
-    'Watermark queries answered as tail, of this incarnation.',
+    'Watermark queries answered as tail, since the last start or eviction.',
     (s) => s.counters.queriesAnswered,
   ],
   leases_expired_total: [
-    'Leases that this node, as head, has ended because no keepalive came, of this incarnation.',
+    'Leases that this node, as head, has ended because no keepalive came, since the last start or eviction.',
     (s) => s.counters.leasesExpired,
   ],
   replicas_fed: ['Spares that follow this node.', (s) => s.spares.size],
@@ -143,11 +143,11 @@ const ofNode: MetricTable<Partial<NodeHandle>> = {
   ],
   object_cache_bytes: ['Approximate size of the value cache.', (n) => n.versions?.bytes ?? 0],
   object_cache_hits_total: [
-    'Reads that found their value in the cache, in this incarnation.',
+    'Reads that found their value in the cache, since the last start or eviction.',
     (n) => n.versions?.hits ?? 0,
   ],
   object_cache_misses_total: [
-    'Reads that loaded their value from the disk, in this incarnation.',
+    'Reads that loaded their value from the disk, since the last start or eviction.',
     (n) => n.versions?.misses ?? 0,
   ],
   watches: ['Watches of clients and proxies.', (n) => n.watches?.count ?? 0],
@@ -156,15 +156,15 @@ const ofNode: MetricTable<Partial<NodeHandle>> = {
     (n) => n.watches?.behind ?? 0,
   ],
   watch_events_total: [
-    'Events sent to watches in this incarnation; each counts once for each watch.',
+    'Events sent to watches since the last start or eviction; each counts once for each watch.',
     (n) => n.watches?.meter.events ?? 0,
   ],
   link_messages_total: [
-    'Messages to successors, of this incarnation.',
+    'Messages to successors, since the last start or eviction.',
     (n) => n.links?.meter.messages ?? 0,
   ],
   link_entries_total: [
-    'Entries sent to successors, of this incarnation.',
+    'Entries sent to successors, since the last start or eviction.',
     (n) => n.links?.meter.entries ?? 0,
   ],
 };
@@ -189,7 +189,8 @@ export function nodeMetrics({ metrics, meter, node, now, engine }: NodeMetricsOp
     return state !== undefined && isReplica(state) ? state : undefined;
   });
   metrics.table(ofNode, () => node() ?? {});
-  const incarnations = 'Incarnations since the process began.';
+  const incarnations =
+    'Starts of the node within this process: one, and one more after each eviction or resync.';
   metrics.counter('keychaindb_incarnations_total', incarnations, () => meter.incarnations);
   for (const [field, name, help] of histograms) {
     metrics.histogram(`keychaindb_${name}`, help, () => [{ histogram: meter[field] }]);

@@ -199,7 +199,7 @@ const rows = {
   'client-auth-unset': {
     severity: 'warning',
     meaning:
-      'A server [admits clients without a certificate](security.md), which was the default before 0.4.0.',
+      'A server [admits clients without a certificate](security.md#flags), and no flag says that this is intended.',
   },
   'archive-behind': {
     severity: 'warning',

@@ -153,12 +153,12 @@ export const compactionFlags = {
 
 const compareFlags = {
   '--compare-interval <time>': {
-    help: 'Wait this long between two scrubs of the store, and between two comparisons with a neighbour.',
+    help: 'Wait this long between two background checks of the store, and between two comparisons with a neighbour.',
     parse: durationTo(86_400_000, '24h'),
     default: comparePaceDefault.intervalMs,
   },
   '--compare-share <part>': {
-    help: 'Spend this fraction of the time on scrubbing and comparing data; 0 turns both off.',
+    help: 'Spend this fraction of the time on background checks and comparisons; 0 turns both off.',
     parse: part(0, 1),
     default: comparePaceDefault.share,
   },
@@ -170,7 +170,7 @@ const spareFlags = {
     default: false,
   },
   '--zone <name>': {
-    help: 'Name the failure domain of this process. A replica from a zone that the chain lacks enters it first.',
+    help: 'Name the failure domain of this process. The members of a zone are adjacent in the chain, and a spare from a zone that the chain lacks enters first.',
     parse: zoneName,
   },
 } as const;
@@ -317,7 +317,7 @@ export const serverFlags = {
   },
   ...dataDirFlags,
   '--cluster <id=host:port,…>': {
-    help: 'List all servers with their peer addresses. The same list creates the cluster, and restarts, adds or replaces a server.',
+    help: 'List all servers except replicas, with their peer addresses. The same list creates the cluster, and restarts, adds or replaces a server.',
     parse: initialCluster,
   },
   '--etcd-env': { help: "Read etcd's ETCD_… variables. A flag overrides its variable." },

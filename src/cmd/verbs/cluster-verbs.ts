@@ -53,7 +53,7 @@ export const chain = group('chain', 'Change the chain: its length, order and min
     },
   }),
   clientCommand('drain', {
-    help: 'Evict a node until it is restarted, or added again.',
+    help: 'Take a node out of the chain until it is restarted, or added again.',
     examples: ['chain drain s2'],
     args: { '<id>': {} },
     flags: changeFlags,
@@ -98,7 +98,7 @@ export const chain = group('chain', 'Change the chain: its length, order and min
     examples: ['chain length 3'],
     args: {
       '<count>': {
-        help: 'With 0, no replica stands in for a failed member.',
+        help: 'With 0, all servers but the replicas are in the chain, and no replica stands in for a failed member.',
         parse: wholeNumber(0, 64),
       },
     },
@@ -131,7 +131,7 @@ export const chain = group('chain', 'Change the chain: its length, order and min
     examples: ['chain min-copies 2'],
     args: {
       '<count>': {
-        help: '0 restores the default, which is a majority of the servers, and 1 for separate nodes.',
+        help: '0 restores the default: a majority of the servers, half of them with a witness, and 1 for separate nodes.',
         parse: wholeNumber(0, 64),
       },
     },

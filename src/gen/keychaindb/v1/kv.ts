@@ -153,7 +153,7 @@ export interface RangeResponse {
   readonly encoded?:
     | EncodedEntries
     | undefined;
-  /** For `find_time`, by the cluster's clock; at most `revision`. Releases before 0.4.0 leave it out. */
+  /** For `find_time`, by the cluster's clock; at most `revision`. An older server leaves it out. */
   readonly revisionAtTime?:
     | number
     | undefined;
@@ -680,7 +680,7 @@ export interface GetAuthResponse {
   readonly saved?:
     | AuthState
     | undefined;
-  /** With `save` and `local`, from release 0.4.0 on. */
+  /** With `save` and `local`. An older server leaves it out. */
   readonly savedState?: SavedState | undefined;
   readonly standby?: Standby | undefined;
   readonly served: Served | undefined;
