@@ -1,5 +1,6 @@
 import { setImmediate } from 'node:timers/promises';
 import t from 'tap';
+import { collect } from '../../src/cmd/v8/heap.js';
 import { SeededRandom } from '../../tools/lab/base/seeded-random.js';
 import { RandomClient } from '../../tools/lab/http2/random-client.js';
 
@@ -7,6 +8,7 @@ const first = Number(process.env['KEYCHAINDB_SEED'] ?? Math.floor(Math.random() 
 const connections = Number(process.env['KEYCHAINDB_CONNECTIONS'] ?? 3_000);
 
 function usedMb(): number {
+  collect('all');
   const { heapUsed, arrayBuffers } = process.memoryUsage();
   return (heapUsed + arrayBuffers) / (1 << 20);
 }

@@ -95,7 +95,7 @@ export class RandomClient {
     const isUnary = random.chance(0.6);
     const count = isUnary ? 1 : random.int(4);
     const messages = Array.from({ length: count }, () =>
-      grpcFrame(random.bytes(random.int(random.chance(0.1) ? 40_000 : 300))),
+      grpcFrame(random.bytes(random.int(random.chance(0.1) ? 100_000 : 300))),
     );
     const seen = this.#output.opened(id);
     const body = Buffer.concat(messages);
@@ -113,11 +113,13 @@ export class RandomClient {
   #continue(call: Sent): void {
     const random = this.#random;
     const left = call.body.byteLength - call.sent;
-    const bytes = Math.min(left, random.chance(0.5) ? left : random.int(left + 1), 16_000);
+    const window = this.#output.sendsOn(call.seen);
+    const bytes = Math.min(random.chance(0.5) ? left : random.int(left + 1), 16_000, window);
     const padding = random.chance(0.2) ? random.int(200) : undefined;
     const length = bytes + (padding === undefined ? 0 : padding + 1);
-    if (length > this.#output.sends) return;
+    if (length > window || !this.#maySend(call)) return;
     this.#output.sends -= length;
+    call.seen.granted -= length;
     const part = call.body.subarray(call.sent, call.sent + bytes);
     call.sent += bytes;
     call.isEnded = call.sent === call.body.byteLength && random.chance(0.8);
@@ -187,14 +189,20 @@ export class RandomClient {
     if (!this.#output.isWild) {
       this.#output.window += wide;
       this.#send(windowUpdate(0, wide));
-      for (const call of this.#calls) this.#complete(call);
+      for (const { id, seen } of this.#calls) {
+        seen.window += wide;
+        this.#send(windowUpdate(id, wide));
+      }
     }
-    // Each answer may give its slot to a call that waited.
+    // Each answer may give its slot to a call that waited, and so open the window of that call.
+    let senders: readonly Sent[] = [];
     do {
+      for (const call of senders) this.#continue(call);
       for (const answer of this.#answers.splice(0)) answer();
       for (const _ of this.#calls) await settled();
       this.#look();
-    } while (this.#answers.length > 0);
+      if (!this.#output.isWild) senders = this.#calls.filter((call) => this.#maySend(call));
+    } while (this.#answers.length + senders.length > 0);
     this.#look();
     if (!this.#output.isWild) for (const call of this.#calls) check(call);
     this.#connection.lost();
@@ -211,13 +219,9 @@ export class RandomClient {
     return this.#calls.filter(({ seen }) => seen.status === '0').length;
   }
 
-  #complete(call: Sent): void {
-    call.seen.window += wide;
-    this.#send(windowUpdate(call.id, wide));
-    while (!call.isEnded && !call.isCancelled) {
-      this.#look();
-      this.#continue(call);
-    }
+  /** The end of a body needs no window. */
+  #maySend({ seen, body, sent, isEnded, isCancelled }: Sent): boolean {
+    return !isEnded && !isCancelled && (sent === body.byteLength || this.#output.sendsOn(seen) > 0);
   }
 }
 

@@ -5,6 +5,7 @@ import {
   FrameReader,
   flag,
   frameType,
+  setting,
   windowDefault,
 } from '../../../src/net/http2/frames.js';
 
@@ -12,6 +13,8 @@ import {
 export interface SeenStream {
   /** Bytes that the server may still send on it. */
   window: number;
+  /** Bytes that the server has granted beyond its initial window, less those that the client has sent. */
+  granted: number;
   body: Buffer;
   /** Of the last headers. */
   status: string | undefined;
@@ -35,19 +38,36 @@ export class ServerOutput {
   readonly #reader = new FrameReader();
   readonly #headers = new HeaderDecoder({ bytesMax: 1 << 20, countMax: 1_000 });
   #isGreeted = false;
+  #initialSends = windowDefault;
 
   opened(streamId: number): SeenStream {
     const stream: SeenStream = {
-      ...{ window: this.initialWindow, body: Buffer.alloc(0), status: undefined },
-      ...{ isEnded: false, isReset: false, code: errorCode.none },
+      window: this.initialWindow,
+      granted: 0,
+      body: Buffer.alloc(0),
+      status: undefined,
+      isEnded: false,
+      isReset: false,
+      code: errorCode.none,
     };
     this.streams.set(streamId, stream);
     return stream;
   }
 
+  /** Bytes that the client may send on a stream now. */
+  sendsOn({ granted }: SeenStream): number {
+    return Math.max(0, Math.min(this.sends, this.#initialSends + granted));
+  }
+
   take(bytes: Uint8Array): void {
     this.#reader.add(asBuffer(bytes));
     while (this.#reader.next()) this.#frame(this.#reader);
+  }
+
+  #granted(streamId: number, bytes: number): void {
+    const stream = this.streams.get(streamId);
+    if (streamId === 0) this.sends += bytes;
+    else if (stream !== undefined) stream.granted += bytes;
   }
 
   #frame({ type, flags, streamId, bytes, begin, end }: FrameReader): void {
@@ -60,9 +80,14 @@ export class ServerOutput {
         if (payload.readUInt32BE(4) !== errorCode.none) this.fault = payload.readUInt32BE(4);
         return;
       case frameType.windowUpdate:
-        if (streamId === 0) this.sends += payload.readUInt32BE();
+        this.#granted(streamId, payload.readUInt32BE());
         return;
       case frameType.settings:
+        for (let at = 0; at < payload.byteLength; at += 6) {
+          if (payload.readUInt16BE(at) === setting.initialWindowSize)
+            this.#initialSends = payload.readUInt32BE(at + 2);
+        }
+        return;
       case frameType.ping:
         return;
     }
