@@ -513,7 +513,7 @@ t.test(
         [beatOf('b'), 0],
         [beatOf('c'), 0],
       ]),
-      /b serves and is heard/,
+      `heard b serve within the last ${detectionMs} ms`,
     );
     t.match(why([silent, [beatOf('c'), detectionMs + 1]]), /c is not heard/);
     t.match(why([silent, [beatOf('c', { lineage: 2 }), 0]]), /the store of c is not whole/);

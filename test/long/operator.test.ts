@@ -1,5 +1,6 @@
 import tap from 'tap';
 import { MemberState } from '../../src/gen/keychaindb/v1/coordinator.js';
+import { until } from '../../tools/lab/base/until.js';
 import { checkHistory } from '../../tools/lab/history/linearizability.js';
 import { Lab, servingIds } from '../../tools/lab/processes/cluster.js';
 import { differencesFromReplay } from '../../tools/lab/processes/inspect.js';
@@ -120,7 +121,12 @@ tap.test(
     await lab.until('they are silent', (view) =>
       view.members.every(({ state }) => state === MemberState.LASTSRV),
     );
-    await t.rejects(client.recoverChain('node-3', []), {
+    // Any coordinator shows the members. But the leader decides, and its timeout is longer if it runs late.
+    const refused = await until('the leader has stopped hearing them', async () => {
+      const answer = await client.recoverChain('node-3', []).catch((error: unknown) => error);
+      return !String(answer).includes('the leader has heard') && answer;
+    });
+    t.match(refused, {
       ...refusal('LAST_SERVING'),
       message: /keychaindb chain recover --lose node-1,node-2 node-3/,
     });

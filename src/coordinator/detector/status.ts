@@ -43,7 +43,8 @@ export function whyNotRecovered(facts: Facts, id: string): string {
   const isDone = view.lineage > 1 && serving.length === 1 && serving[0]?.id === id;
   const living = unproven && facts.olderCopy(unproven) ? [] : serving.filter(hears);
   if (living.length > 0 && !isDone) {
-    return `${living.map((m) => m.id).join(' and ')} serves and is heard: nothing has to be given up`;
+    const ids = living.map((m) => m.id).join(' and ');
+    return `the leader has heard ${ids} serve within the last ${Math.ceil(facts.timing.detectionMs)} ms, so nothing has to be given up. If that has just changed, try again`;
   }
   // A newer process on the store of a serving member goes on by itself (R10), unless the store isn't whole.
   const back = [...view.others, ...view.members.filter(isFed)].find(
