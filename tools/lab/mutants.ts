@@ -12,6 +12,7 @@
 import { spawn } from 'node:child_process';
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { parseArgs } from 'node:util';
 import { build, compile, patched, root, Types } from './mutants/builds.js';
 import { assertionsOff, mutants, redundant } from './mutants/defects/all.js';
@@ -286,7 +287,7 @@ async function verdictOf(mutant: Mutant, signal: AbortSignal): Promise<Verdict> 
 
 if (isSlice) {
   const isGreen = await runSlice(chosen, verdictOf, {
-    changed: process.stdin.isTTY ? [] : readFileSync(0, 'utf8').split('\n'),
+    changed: process.stdin.isTTY ? [] : (await text(process.stdin)).split('\n'),
     catchers,
     day: Math.floor(Date.now() / 86_400_000),
     sliceMs: 1_000 * Number(values.slice),
