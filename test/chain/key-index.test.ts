@@ -1,5 +1,6 @@
 import { deepStrictEqual, equal, ok } from 'node:assert/strict';
 import t from 'tap';
+import { Cursor, writeHead } from '../../src/chain/store/index-page.js';
 import { KeyIndex } from '../../src/chain/store/key-index.js';
 import { Figures } from '../../src/chain/store/version-figures.js';
 import type { NameRange } from '../../src/model/operations/key-range.js';
@@ -187,6 +188,23 @@ class Trial {
     });
   }
 }
+
+t.test('the head of an entry keeps its lengths on both sides of one byte', async (t) => {
+  const lengths = [0, 254, 255, 256, 66_000];
+  for (const shared of lengths) {
+    for (const suffixBytes of lengths) {
+      const cursor = new Cursor();
+      cursor.page.data = new Uint8Array(16);
+      const suffixAt = writeHead(cursor.page.data, 0, 4, shared, suffixBytes);
+      cursor.moveTo(0);
+      t.same(
+        [cursor.shared, cursor.suffixAt, cursor.figuresAt],
+        [shared, suffixAt, suffixAt + suffixBytes],
+        `${shared} shared bytes, and a suffix of ${suffixBytes}`,
+      );
+    }
+  }
+});
 
 t.test('the index agrees with a plain model amid writes, pruning and reloads', async (t) => {
   const seed = Number(process.env['SEED'] ?? Math.floor(Math.random() * 2 ** 31));
