@@ -135,7 +135,7 @@ for (const cacheBytes of [0, 1_500, 12_000, 1 << 20]) {
   t.test(
     `each state of history stays amid sweeps and restarts, with a cache of ${cacheBytes} bytes`,
     async (t) => {
-      const seed = Math.floor(Math.random() * 2 ** 31);
+      const seed = Number(process.env['SEED'] ?? Math.floor(Math.random() * 2 ** 31));
       t.comment(`seed ${seed}`);
       const random = new SeededRandom(seed);
       const store = await openStore(cacheBytes);

@@ -41,20 +41,33 @@ values.quick ||= isSlice;
 const slowness = isSlice ? 4 : 1;
 /** By copy of the build: ends the checks that run in it. */
 const signals = new Map<string, AbortSignal>();
+/** Random tests take the same seed in every run, so that a verdict depends on the code alone. */
+const seed = process.env['SEED'] ?? '1';
+const testLimitMs = slowness * 60_000;
 const print = (line: string): boolean => process.stdout.write(`${line}\n`);
+
+interface Ended {
+  readonly code: number | null;
+  readonly output: string;
+  /** It was killed for its time. */
+  readonly late: boolean;
+  readonly tookMs: number;
+}
 
 function run(
   dir: string,
   args: readonly string[],
   milliseconds: number,
   env: Readonly<Record<string, string>> = {},
-): Promise<{ readonly code: number | null; readonly output: string; readonly late: boolean }> {
+): Promise<Ended> {
   const signal = signals.get(dir);
   signal?.throwIfAborted();
+  const began = performance.now();
+  const seeds = { SEED: seed, KEYCHAINDB_SEED: seed };
   return new Promise((resolve, reject) => {
     const child = spawn(process.execPath, args, {
       cwd: dir,
-      env: { ...process.env, TAP_TIMEOUT: '900', KEYCHAINDB_BUNDLE: 'off', ...env },
+      env: { ...process.env, TAP_TIMEOUT: '900', KEYCHAINDB_BUNDLE: 'off', ...seeds, ...env },
       stdio: ['ignore', 'pipe', 'inherit'],
       signal,
       killSignal: 'SIGKILL',
@@ -70,7 +83,7 @@ function run(
     }, milliseconds);
     child.on('close', (code) => {
       clearTimeout(timer);
-      resolve({ code, output, late });
+      resolve({ code, output, late, tookMs: performance.now() - began });
     });
   });
 }
@@ -87,14 +100,15 @@ function chanceOf(file: string, source: string): number {
   return ((isKin ? 100 : 1) * (own.length + 1)) / (durations.get(file) ?? 1_000);
 }
 
-const cleanRuns = new Map<string, ReturnType<typeof run>>();
+const cleanRuns = new Map<string, Promise<Ended>>();
 
-/** A test that fails in a copy without any defect would seem to catch all of them. */
-async function refuseBroken(file: string): Promise<void> {
-  const clean =
-    cleanRuns.get(file) ?? run(cleanBuild, [join('dist/test', file)], slowness * 120_000);
+/** The time of a test without any defect. One that fails there would seem to catch all defects, and is refused. */
+async function cleanMsOf(file: string): Promise<number> {
+  const clean = cleanRuns.get(file) ?? run(cleanBuild, [join('dist/test', file)], 2 * testLimitMs);
   cleanRuns.set(file, clean);
-  if ((await clean).code !== 0) throw new Error(`${file} fails without a defect`);
+  const { code, tookMs } = await clean;
+  if (code !== 0) throw new Error(`${file} fails without a defect`);
+  return tookMs;
 }
 
 const allTests = readdirSync(join(root, 'test'), { recursive: true, encoding: 'utf8' })
@@ -122,24 +136,26 @@ function otherTestsOf(mutant: Mutant): readonly string[] {
   return testsIn(others, mutant);
 }
 
-/** The first test that fails, or ''. */
+/** The first test that fails or hangs, or ''. */
 async function failingTest(
   dir: string,
   { edits }: Mutant,
   files: readonly string[],
 ): Promise<string> {
   for (const file of files) {
-    const began = performance.now();
-    const { code, output, late } = await run(dir, [join('dist/test', file)], slowness * 60_000, {
+    const { code, output, late, tookMs } = await run(dir, [join('dist/test', file)], testLimitMs, {
       TAP_BAIL: '1',
     });
-    if (code === 0) durations.set(file, performance.now() - began);
-    // On a busy machine a test may be late without any defect.
-    if (code === 0 || late) continue;
-    await refuseBroken(file);
+    if (code === 0) {
+      durations.set(file, tookMs);
+      continue;
+    }
+    const cleanMs = await cleanMsOf(file);
+    // On a busy machine a long test may be late without any defect.
+    if (late && cleanMs > testLimitMs / 10) continue;
     if (values.quick) failures.push({ source: edits[0]?.file ?? '', file });
     const [, name = ''] = /.*^# Subtest: (.*?)$/ms.exec(output) ?? [];
-    return `${file} ${name}`;
+    return `${file} ${late ? 'hangs' : name}`;
   }
   return '';
 }
