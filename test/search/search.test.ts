@@ -12,6 +12,7 @@ for (const scenario of scenarios) {
     if (result.failure !== undefined) {
       t.fail(result.failure.path.join(', '), { found: String(result.failure.error) });
     }
+    t.same(result.untaken, [], 'each kind of action in the budget is taken');
     t.ok(result.isComplete || result.states >= states, 'as far as it was allowed to go');
   });
 }

@@ -80,6 +80,11 @@ interface Feed {
   readonly isSnapshot: boolean;
 }
 
+/** A process that has opened a link, and its own number for that link. */
+interface Dialer extends Name {
+  readonly dial: number;
+}
+
 type Read = Extract<ChainInput, { readonly type: 'ReadsReceived' }>;
 
 /** A strong read that waits at a replica. */
@@ -111,7 +116,7 @@ export class PureNode {
   /** The follower must hear a new header, also without a new block. */
   #hasNews = false;
   /** The processes that have dialed this node. The number of a link is its place here, counted from 1. */
-  #dialers: readonly Name[] = [];
+  #dialers: readonly Dialer[] = [];
 
   constructor(state: NodeState, disk = new PureDisk()) {
     this.state = state;
@@ -147,8 +152,8 @@ export class PureNode {
   take(input: ChainInput, around: Surroundings): void {
     if (!this.alive) return;
     if (input.type === 'SuccessorSaid' && input.link > this.#dialers.length) {
-      const dialer = input.message.header?.from;
-      if (dialer !== undefined) this.#dialers = [...this.#dialers, dialer];
+      const { header, dial } = input.message;
+      if (header?.from !== undefined) this.#dialers = [...this.#dialers, { ...header.from, dial }];
     }
     const { events, effects } = step(this.state, input, this.disk);
     for (const event of events) this.#apply(event);
@@ -195,7 +200,7 @@ export class PureNode {
     this.#feeds = [...others, feed].sort((a, b) => a.link - b.link);
   }
 
-  #dialer(link: number): Name | undefined {
+  #dialer(link: number): Dialer | undefined {
     return this.#dialers[link - 1];
   }
 
@@ -304,10 +309,8 @@ export class PureNode {
     const follower = this.#dialer(link);
     if (follower === undefined || seen === undefined || this.linkFrom(follower) !== link) return;
     if (!followsIn(seen, follower) && !syncsFrom(seen, follower, self)) return;
-    this.#send(around, follower, 'closed', ({ state: { up } }, now) => {
-      const dial = up !== undefined && sameName(up.to, self) ? up.dial : 0;
-      return { type: 'UpLinkClosed', dial, now };
-    });
+    const { dial } = follower;
+    this.#send(around, follower, 'closed', (_, now) => ({ type: 'UpLinkClosed', dial, now }));
   }
 
   /** Effects on the link to the predecessor. */

@@ -1,3 +1,4 @@
+import { assert } from '../../../src/base/assert.js';
 import { MemberState } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import { isEligible, servingOf, sparesOf } from '../../../src/model/view.js';
 import { checkWorld, mustRestore } from './invariants.js';
@@ -205,7 +206,11 @@ const verbs: Readonly<Record<string, (world: World, what: string) => void>> = {
   recover: (world, id) => world.recover(id),
   startSync: (world, id) => world.membership.startSync(world.process(id).state.self),
   join: (world, id) => join(world, id),
-  report: ({ membership, report }) => report && membership.hear(report),
+  report: ({ membership, report }) => {
+    // A script that went on without its report would search a chain that nobody joins.
+    assert(report !== undefined, 'the tail has a report');
+    membership.hear(report);
+  },
   apply: ({ membership }) => membership.decidePending(),
   restore: (world) => mustRestore(world),
   hold: ({ held }, channel) => held.add(channel),

@@ -12,6 +12,8 @@ export interface SearchResult {
   readonly depth: number;
   /** Everything within the scenario's budget and depth was searched. */
   readonly isComplete: boolean;
+  /** The kinds of action in the budget that were possible in no state. */
+  readonly untaken: readonly string[];
   /** The shortest way to a state in which something broke. */
   readonly failure?: { readonly error: unknown; readonly path: readonly string[] };
 }
@@ -39,6 +41,7 @@ export function search(scenario: Scenario, bounds: { readonly states: number }):
   let depth = 0;
   const start = startOf(scenario);
   const seen = new Set([digest(start)]);
+  const untaken = new Set(Object.keys(scenario.budget));
   let frontier: Reached[] = [{ world: start, path: undefined }];
   const end = (rest: Partial<SearchResult>): SearchResult => ({
     name,
@@ -46,6 +49,7 @@ export function search(scenario: Scenario, bounds: { readonly states: number }):
     transitions,
     depth,
     isComplete: true,
+    untaken: [...untaken],
     ...rest,
   });
   while (frontier.length > 0 && depth < scenario.depth) {
@@ -60,6 +64,7 @@ export function search(scenario: Scenario, bounds: { readonly states: number }):
           return end({ failure: { error, path: pathOf(way) } });
         }
         transitions += 1;
+        for (const verb of to.spent.keys()) untaken.delete(verb);
         const text = digest(to);
         if (seen.has(text)) continue;
         seen.add(text);
