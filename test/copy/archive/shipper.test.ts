@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
 import t from 'tap';
 import { Pace } from '../../../src/base/pace.js';
+import { bytesLeft } from '../../../src/chain/protocol/space.js';
 import { newestName, parseSegment } from '../../../src/copy/archive/layout.js';
-import { readSnapshotParts } from '../../../src/copy/archive/snapshots.js';
+import { committedParts, readSnapshotParts } from '../../../src/copy/archive/snapshots.js';
+import { txnRequestOf } from '../../../src/model/operations/transaction.js';
 import { ArchivedCluster } from './archived-cluster.js';
 
 t.test('the log goes out once a second, and an idle cluster only polls one object', async (t) => {
@@ -64,6 +66,22 @@ t.test('a piece that is sent again is not overwritten by the next ones', async (
       saved.push(...part.value.put.map(({ key }) => `${Buffer.from(key)}`));
   }
   t.strictSame(saved, keys.slice(0, snapshot.revision - 1));
+});
+
+t.test('a snapshot has no write that is committed before its keys are read', async (t) => {
+  const it = await ArchivedCluster.start();
+  await it.put('a', 'old');
+  const { node, log } = it.tail;
+  assert(node !== undefined && log !== undefined);
+  const parts = committedParts(node, log, 0);
+  await it.put('a', 'new');
+  const values = async (): Promise<string[]> => {
+    const read: string[] = [];
+    for await (const { $case, value } of parts)
+      if ($case === 'keys') read.push(...value.put.map((put) => `${Buffer.from(put.value)}`));
+    return read;
+  };
+  t.strictSame(await it.done(values()), ['old']);
 });
 
 t.test('a snapshot has the leases that were granted before it', async (t) => {
@@ -132,11 +150,24 @@ t.test('a quota goes before the archive', async (t) => {
   t.ok((it.tail.log?.start.index ?? 0) >= 11);
 });
 
+function roomOf({ tail: { node } }: ArchivedCluster): number {
+  assert(node !== undefined);
+  return bytesLeft(node.state);
+}
+
+/** A write is admitted by its keys and values. Many small keys take much more in the store, and so exceed the quota. */
+async function overfill(it: ArchivedCluster): Promise<void> {
+  const value = 'v'.repeat(Math.floor(roomOf(it) / 100) - 3);
+  const success = Array.from({ length: 100 }, (_, at) => ({ put: `k${at}`, value }));
+  await it.write((request) => ({ $case: 'txn', value: { ...txnRequestOf({ success }), request } }));
+  await assert.rejects(it.put('more'), /reached the quota/);
+}
+
 /** The keys that get 7.5 KiB before a snapshot begins, and those that get 2.5 KiB while it hangs. The quota has 128 KiB. */
 const crowded = {
   'live data': ['abcdefghij', 'zzz'],
   'history from before the snapshot': ['aaaaaaaaaaaa', 'zzz'],
-  'so much live data that writes are refused': ['abcdefghijklmnopq', ''],
+  'so much live data that writes are refused': ['abcdefghijklmnop', ''],
 } as const;
 
 for (const [what, [before, during]] of Object.entries(crowded)) {
@@ -148,7 +179,7 @@ for (const [what, [before, during]] of Object.entries(crowded)) {
     await it.ship('x', 'y');
     for (const key of before) await it.put(key, kibs(7.5));
     await it.pass(5_000);
-    if (during === '') await t.rejects(it.put('more', kibs(7.5)), /reached the quota/);
+    if (during === '') await overfill(it);
     const snapshots = it.names('/end-').length;
     it.archive.faultOf = (_, name) => (name.includes('/snapshots/') ? 'hangs' : undefined);
     await remove('x');
@@ -158,6 +189,7 @@ for (const [what, [before, during]] of Object.entries(crowded)) {
     await remove('y');
     await it.archived();
     await it.compact();
+    t.equal(roomOf(it) < 0, during === '', 'only live data leaves no room for the hold');
     t.ok((it.tail.log?.start.index ?? Infinity) <= index, 'the state of the snapshot is kept');
     it.archive.heal();
     await it.until(() => it.names('/end-').length > snapshots);
