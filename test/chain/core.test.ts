@@ -110,6 +110,22 @@ t.test('R4: without a lease a strong read waits, it is not answered', async (t) 
   t.equal(c.readOf(read), 'v1', 'it is answered when the lease runs again');
 });
 
+t.test('R4: a read lease runs from its request, however late the promise arrives', async (t) => {
+  const c = new PureCluster();
+  c.serve(view(1, 'a b'));
+  c.put('a', 'k', 'v1');
+  c.hold = (p) => p.text === 'promiseGrant' && p.to === 'a';
+  c.pass(2 * timing.heartbeatMs);
+  const late = c.held.splice(0);
+  t.ok(late.length > 0);
+  c.pass(timing.readLeaseMs);
+  c.arrive(...late);
+  const read = c.get('a', 'k');
+  t.equal(c.readOf(read), 'waits');
+  c.release();
+  t.equal(c.readOf(read), 'v1', 'a recent promise gives a lease');
+});
+
 t.test('R4, R14: after a pause beyond the read lease, reads wait even before a tick', async (t) => {
   const c = new PureCluster();
   c.serve(view(1, 'a b c'));
