@@ -193,6 +193,10 @@ export class Core {
       const length = { length: lengthMost, expectedEpoch: 0 };
       leader.coordinator.operator.setChainLength(length, 1_000).catch(() => undefined);
     }
+    if (!this.#cluster.hasSpares && !all.every((m) => mayEnter(view, m))) {
+      const anyZone = { zones: [], expectedEpoch: 0 };
+      leader.coordinator.operator.setChainZones(anyZone, 1_000).catch(() => undefined);
+    }
     for (const id of this.nodes) {
       const known = all.find((m) => m.id === id);
       if (known !== undefined && !known.drained && known.leaving !== true) continue;
