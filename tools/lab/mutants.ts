@@ -41,7 +41,7 @@ values.quick ||= isSlice;
 const slowness = isSlice ? 4 : 1;
 /** By copy of the build: ends the checks that run in it. */
 const signals = new Map<string, AbortSignal>();
-/** Random tests take the same seed in every run, so that a verdict depends on the code alone. */
+/** Random tests take the same seed in every run, so that a verdict can be repeated. */
 const seed = process.env['SEED'] ?? '1';
 const testLimitMs = slowness * 60_000;
 const print = (line: string): boolean => process.stdout.write(`${line}\n`);
