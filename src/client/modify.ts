@@ -15,7 +15,7 @@ import {
   type ModifyOptions,
   type OperationOptions,
 } from './keychain-client.js';
-import { checkTtl } from './ttl-writes.js';
+import { ttlOf } from './ttl-writes.js';
 
 export interface ModifierParts {
   readonly store: Pick<KeychainClient, 'get' | 'txn'>;
@@ -248,12 +248,9 @@ export function hasLifetime({ ttlSeconds, lease }: Lifetime): boolean {
 
 /** Throws BAD_REQUEST. */
 export function lifetimeOf(options: Lifetime): Lifetime {
-  const lifetime = {
-    ttlSeconds: options.ttlSeconds ?? undefined,
-    lease: leaseIdOf(options.lease ?? undefined),
-  };
-  checkTtl(lifetime);
-  return lifetime;
+  const ttl = options.ttlSeconds ?? undefined;
+  const lease = leaseIdOf(options.lease ?? undefined);
+  return { ttlSeconds: ttl === undefined ? undefined : ttlOf(ttl, lease), lease };
 }
 
 function functionOf(change: unknown): Given {

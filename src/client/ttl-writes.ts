@@ -16,22 +16,15 @@ import type { Operations } from './operations.js';
  * the lifetime of another key, and a write that fails changes none. The head ends the lease that the key had before (R25).
  */
 
-/** Throws BAD_REQUEST. */
-export function checkTtl({
-  ttlSeconds,
-  lease,
-}: {
-  readonly ttlSeconds?: unknown;
-  readonly lease?: unknown;
-}): void {
-  if (ttlSeconds === undefined) return;
+/** The seconds of a write that has a TTL. Throws BAD_REQUEST. */
+export function ttlOf(ttlSeconds: unknown, lease: unknown): number {
   if (lease !== undefined)
     throw badRequest('ttlSeconds', 'a write has a lease or ttlSeconds, not both');
   // `put` has always taken the text of an environment variable.
   const seconds = ['number', 'string', 'bigint'].includes(typeof ttlSeconds)
     ? Number(ttlSeconds)
     : 0;
-  if (Number.isInteger(seconds) && seconds >= 1 && seconds <= ttlSecondsMax) return;
+  if (Number.isInteger(seconds) && seconds >= 1 && seconds <= ttlSecondsMax) return seconds;
   throw badRequest('ttlSeconds', `ttlSeconds is no whole number from 1 to ${ttlSecondsMax}`);
 }
 
@@ -41,8 +34,7 @@ export function putWithTtl(
   ttlSeconds: number,
   options: OperationOptions,
 ): Promise<PutResponse> {
-  checkTtl({ ttlSeconds, lease: entry.lease });
-  return withLeases(operations, [ttlSeconds], options, {
+  return withLeases(operations, [ttlOf(ttlSeconds, entry.lease)], options, {
     write: ([lease], limits) => operations.run('put', { ...entry, lease }, limits),
     used: (leases) => leases,
   });
@@ -55,10 +47,10 @@ export async function runTxn(
   options: OperationOptions = {},
 ): Promise<TxnResponse> {
   const ttls: number[] = [];
-  const draft = txnRequestOf(transaction, (step) => {
-    checkTtl(step);
-    return `${placeholder}${ttls.push(step.ttlSeconds) - 1}`;
-  });
+  const draft = txnRequestOf(
+    transaction,
+    ({ ttlSeconds, lease }) => `${placeholder}${ttls.push(ttlOf(ttlSeconds, lease)) - 1}`,
+  );
   if (ttls.length === 0) return operations.run('txn', draft, options);
   return withLeases(operations, ttls, options, {
     write: (leases, limits) =>
