@@ -195,7 +195,7 @@ t.test('a cluster by its verbs', async (t) => {
     t.match(drained, { code: 0, stderr: /node-2 was drained.*\n2 copies of the data are left/ });
     t.match((await chain('members')).stdout, /node-2 .*drained/);
     const recover = await chain('recover', 'node-2', '--lose', 'node-1,node-3');
-    t.match(recover, { code: 1, stderr: /LAST_SERVING: .* is heard/ });
+    t.match(recover, { code: 1, stderr: /LAST_SERVING: .* has heard node-3 and node-1 serve/ });
     const removed = await chain('remove', 'node-1');
     t.match(removed, { code: 0, stderr: /warning: 1 copy of the data is left, at node-3/ });
     t.match(await chain('add', 'node-1', lab.named('node-1').grpc), { code: 0 });
