@@ -62,7 +62,7 @@ async function hasAllFiles(t: Test): Promise<void> {
     .trim()
     .split('\n')
     .map((file) => readFileSync(join(dir, file)).readUInt16LE(18));
-  t.same(machines, [183, 183], 'the ELF headers of Node and LevelDB name AArch64');
+  t.same(machines, [183, 183, 183], 'Node, LevelDB and CRC-32 are for AArch64');
   t.throws(() => shell(`node ${root}/dist/tools/release/release.js --out out`), /is not empty/);
 }
 

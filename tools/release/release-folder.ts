@@ -45,7 +45,7 @@ const nativeLicences = {
 
 const read = (file: string): string => readFileSync(join(root, file), 'utf8');
 
-/** Makes the folder from the built checkout. npm fetches Node, unless its cache has it. */
+/** Makes the folder from the built checkout. npm fetches Node and the native packages, unless its cache has them. */
 export function buildFolder(folder: string, arch: Architecture): void {
   const packages = packageFiles(arch);
   for (const file of [...ownFiles(), ...packages]) {
@@ -53,6 +53,7 @@ export function buildFolder(folder: string, arch: Architecture): void {
     copyFileSync(join(root, file), join(folder, file));
   }
   unpackNode(join(folder, 'runtime'), arch);
+  unpackBinaries(folder, arch);
   // The checkout may have been built with another Node. One for another processor can't run here.
   if (process.platform === 'linux' && process.arch === arch)
     makeCodeCaches(join(folder, 'runtime/node'), folder);
@@ -63,11 +64,7 @@ export function buildFolder(folder: string, arch: Architecture): void {
       ([name, file]) => `## ${name}\n\n${read(`node_modules/${file}`)}`,
     ),
     // The package of a binary has no licence file: the package that loads it has.
-    noticesOf(
-      packages
-        .filter((file) => !file.includes(`-linux-${arch}-gnu/`))
-        .map((file) => join(root, file)),
-    ),
+    noticesOf(packages.map((file) => join(root, file))),
     `# Software in the web console\n\n${read('dist/src/console/page/licences.txt')}`,
   ];
   writeFileSync(join(folder, 'NOTICES.md'), notices.join('\n'));
@@ -83,18 +80,29 @@ function ownFiles(): readonly string[] {
   return ['keychaindb', ...files.map(({ path }) => path).filter((path) => !path.endsWith('.d.ts'))];
 }
 
+interface LockedPackage {
+  readonly version: string;
+  readonly integrity: string;
+  readonly dev?: boolean;
+  /** Only the package of a binary names processors. */
+  readonly cpu?: readonly string[];
+}
+
+/** The production dependencies, each with its path in the checkout. */
+function lockedPackages(): readonly (readonly [string, LockedPackage])[] {
+  const { packages } = JSON.parse(read('package-lock.json')) as {
+    packages: Record<string, LockedPackage>;
+  };
+  return Object.entries(packages).filter(([path, { dev }]) => path !== '' && !dev);
+}
+
 /** The client loads modules and not a bundle, so a release has every production dependency. */
 function packageFiles(arch: Architecture): readonly string[] {
-  const { packages } = JSON.parse(read('package-lock.json')) as {
-    packages: Record<string, { dev?: boolean; cpu?: readonly string[] }>;
-  };
   const unused = new RegExp(
     `(\\.(map|[cm]?ts|musl\\.node)|/(README|CHANGELOG)\\.md|/\\.npmignore|/node_modules|/(rocksdb|classic-level)/deps)$|/prebuilds/(?!linux-${arch})`,
   );
-  return Object.entries(packages).flatMap(([path, { dev, cpu }]) => {
-    if (path === '' || dev) return [];
-    // npm installs only this machine's binary for CRC-32. A release for another processor uses zlib.
-    if (cpu && !(path.endsWith(`-linux-${arch}-gnu`) && existsSync(join(root, path)))) return [];
+  return lockedPackages().flatMap(([path, { cpu }]) => {
+    if (cpu) return [];
     if (!existsSync(join(root, path)))
       throw new Error(`${path} is missing: run npm ci --include=optional`);
     return filesAt(path, unused);
@@ -108,22 +116,36 @@ function filesAt(path: string, unused: RegExp): readonly string[] {
   return readdirSync(join(root, path)).flatMap((name) => filesAt(join(path, name), unused));
 }
 
-function unpackNode(cwd: string, arch: Architecture): void {
-  mkdirSync(cwd);
-  const name = `node-linux-${arch}`;
-  execFileSync('npm', ['pack', '--loglevel=error', '--prefer-offline', `${name}@${nodeVersion}`], {
-    cwd,
-  });
-  const file = join(cwd, `${name}-${nodeVersion}.tgz`);
+function unpackNode(folder: string, arch: Architecture): void {
+  const locked = { version: nodeVersion, integrity: architectures[arch].nodeChecksum };
+  const only = ['--transform=s,.*/,,', 'package/bin/node', 'package/LICENSE'];
+  unpack(folder, `node-linux-${arch}`, locked, only);
+}
+
+/** npm installs only the binaries for this machine, so those of a release come from the registry. */
+function unpackBinaries(folder: string, arch: Architecture): void {
+  for (const [path, locked] of lockedPackages()) {
+    if (!path.endsWith(`-linux-${arch}-gnu`)) continue;
+    const name = path.replace(/^.*node_modules\//, '');
+    unpack(join(folder, path), name, locked, ['--strip-components=1']);
+  }
+}
+
+/** Fetches a package, checks it against its pinned checksum, and unpacks it into a new folder. */
+function unpack(
+  cwd: string,
+  name: string,
+  { version, integrity }: LockedPackage,
+  tarWords: readonly string[],
+): void {
+  mkdirSync(cwd, { recursive: true });
+  const words = ['pack', '--loglevel=error', '--prefer-offline', `${name}@${version}`];
+  const file = join(cwd, execFileSync('npm', words, { cwd, encoding: 'utf8' }).trim());
   const checksum = `sha512-${createHash('sha512').update(readFileSync(file)).digest('base64')}`;
-  if (checksum !== architectures[arch].nodeChecksum)
+  if (checksum !== integrity)
     throw new Error(
-      `${name} ${nodeVersion} has the checksum ${checksum}, and not the pinned one: check your npm registry`,
+      `${name} ${version} has the checksum ${checksum}, and not the pinned one: check your npm registry`,
     );
-  execFileSync(
-    'tar',
-    ['-xzf', file, '--no-same-owner', '--transform=s,.*/,,', 'package/bin/node', 'package/LICENSE'],
-    { cwd },
-  );
+  execFileSync('tar', ['-xzf', file, '--no-same-owner', ...tarWords], { cwd });
   rmSync(file);
 }

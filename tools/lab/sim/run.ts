@@ -1,4 +1,4 @@
-import { crc32 } from 'node:zlib';
+import { crc32 } from '../../../src/base/crc32.js';
 import { comparePaceDefault } from '../../../src/chain/protocol/comparison.js';
 import { CheckFailure, check } from '../base/check.js';
 import { SeededRandom } from '../base/seeded-random.js';
@@ -76,7 +76,7 @@ export async function runPlan(plan: Plan, options: SimOptions = {}): Promise<Sim
     ...(options.drift === undefined ? undefined : { drift: options.drift }),
     trace: (line) => {
       trace.push(line);
-      hash = crc32(line, hash);
+      hash = crc32(Buffer.from(line), hash);
     },
   });
   cluster.ghost.isTimely = options.drift === undefined;
