@@ -4,10 +4,17 @@ import type { Span } from './span.js';
 import { SpanBatch } from './span-batch.js';
 import type { SpanExporter } from './traces.js';
 
+/** Spans of a request that the collector has not taken. */
+export interface Loss {
+  readonly why: string;
+  /** Absent: all of them. */
+  readonly count?: number;
+}
+
 /** The way to a collector. */
 export interface Transport {
-  /** Resolves to the reason if the spans are lost. It never rejects. */
-  send(spans: Uint8Array): Promise<string | undefined>;
+  /** Resolves after the last retry. It never rejects. */
+  send(spans: Uint8Array): Promise<Loss | undefined>;
   close(): Promise<void>;
 }
 
@@ -98,16 +105,17 @@ export class CollectorExporter implements SpanExporter {
 
   async #send(transport: Transport): Promise<void> {
     for (let next = this.#waiting.shift(); next !== undefined; next = this.#waiting.shift()) {
-      const failure = await transport.send(next.spans);
+      const loss = await transport.send(next.spans);
+      const lost = loss === undefined ? 0 : Math.min(loss.count ?? next.count, next.count);
       this.#queued -= next.count;
-      if (failure === undefined) this.#sent(next.count);
-      else this.#lose(next.count, failure);
+      this.#exported += next.count - lost;
+      if (loss === undefined) this.#sent();
+      else this.#lose(lost, loss.why);
     }
     this.#sending = undefined;
   }
 
-  #sent(count: number): void {
-    this.#exported += count;
+  #sent(): void {
     if (!this.#isLosing || this.#options.clock.monotonic() - this.#lostAt < calmMs) return;
     this.#isLosing = false;
     this.#options.losing(false, '');

@@ -1,9 +1,12 @@
 import type { IOtlpExportDelegate } from '@opentelemetry/otlp-exporter-base';
+import { pause, systemClock } from '../base/clock.js';
 import { alsoForAddresses } from '../base/grpc-tls.js';
 import { bypassHttpProxy } from '../base/http-proxy.js';
-import type { Transport } from './exporter.js';
+import { systemRandom } from '../base/random.js';
+import type { Loss, Transport } from './exporter.js';
 import type { CollectorSettings } from './otel-settings.js';
 import { resourceOf } from './otlp.js';
+import { retryDelayMs } from './otlp-retry.js';
 import type { Instance } from './span.js';
 import { exportRequest, SpanBatch } from './span-batch.js';
 
@@ -11,7 +14,7 @@ import { exportRequest, SpanBatch } from './span-batch.js';
 type Delegate = IOtlpExportDelegate<Uint8Array>;
 
 /**
- * Loads OpenTelemetry's libraries, which send the requests and retry them. They read the standard variables for headers, compression,
+ * Loads OpenTelemetry's libraries, which send the requests. They read the standard variables for headers, compression,
  * certificates and the resource.
  * @param version of this program
  */
@@ -22,15 +25,46 @@ export async function connectToCollector(
 ): Promise<Transport> {
   const { sdkResource } = await import('./sdk-resource.js');
   const resource = SpanBatch.resource(await sdkResource(resourceOf(own, version)));
-  const delegate = await delegateOf(settings);
+  const { ProtobufTraceSerializer } = await import('@opentelemetry/otlp-transformer');
+  /** The library only logs a response. One request runs at a time, so this belongs to the present one. */
+  let rejected: Loss | undefined;
+  const delegate = await delegateOf(settings, (response) => {
+    const { rejectedSpans: count = 0, errorMessage = '' } =
+      ProtobufTraceSerializer.deserializeResponse(response).partialSuccess ?? {};
+    const why = `the collector rejected ${count} spans: ${errorMessage.slice(0, reasonLengthMax)}`;
+    if (count > 0) rejected = { count, why };
+  });
+  const send = async (spans: Uint8Array): Promise<Loss | undefined> => {
+    rejected = undefined;
+    const error = await retried(delegate, exportRequest(resource, version, spans), settings);
+    return error === undefined ? rejected : { why: error.message };
+  };
   return {
-    send: (spans) =>
-      exported(delegate, exportRequest(resource, version, spans)).then(
-        (error) => error?.message,
-        String,
-      ),
+    send: (spans) => send(spans).catch((thrown: unknown) => ({ why: String(thrown) })),
     close: () => delegate.shutdown(),
   };
+}
+
+/** Characters of a collector's reason that are logged. */
+const reasonLengthMax = 600;
+/** Milliseconds before the first retry. Each further one waits twice as long, with jitter. */
+const retryMsFirst = 250;
+
+/** The error of the last attempt. No retry begins after `requestMs`. */
+async function retried(
+  delegate: Delegate,
+  request: Uint8Array,
+  { protocol, requestMs }: CollectorSettings,
+): Promise<Error | undefined> {
+  const until = systemClock.monotonic() + requestMs;
+  for (let backoffMs = retryMsFirst; ; backoffMs *= 2) {
+    const error = await exported(delegate, request);
+    const leastMs = error && protocol === 'grpc' ? retryDelayMs(error) : undefined;
+    if (leastMs === undefined) return error;
+    const delayMs = Math.max(leastMs, backoffMs * (0.8 + 0.4 * systemRandom.float()));
+    if (systemClock.monotonic() + delayMs > until) return error;
+    await pause(systemClock, delayMs);
+  }
 }
 
 function exported(delegate: Delegate, request: Uint8Array): Promise<Error | undefined> {
@@ -41,14 +75,17 @@ function exported(delegate: Delegate, request: Uint8Array): Promise<Error | unde
   );
 }
 
-const serializer = {
-  serializeRequest: (request: Uint8Array) => request,
-  deserializeResponse: () => ({}),
-};
 /** The library's own metrics are off: /metrics counts the spans. */
 const uncounted = { name: 'span', countItems: () => 0 } as const;
 
-async function delegateOf({ url, protocol, requestMs }: CollectorSettings): Promise<Delegate> {
+async function delegateOf(
+  { url, protocol, requestMs }: CollectorSettings,
+  answered: (response: Uint8Array) => void,
+): Promise<Delegate> {
+  const serializer = {
+    serializeRequest: (request: Uint8Array) => request,
+    deserializeResponse: answered,
+  };
   const given = { url, timeoutMillis: requestMs };
   if (protocol === 'grpc') {
     const grpc = await import('@opentelemetry/otlp-grpc-exporter-base');

@@ -51,6 +51,8 @@ export interface Collector {
   hang(): void;
   /** From now on requests are answered with this HTTP status. */
   refuse(status: number): void;
+  /** Goes into each answer from now on. */
+  partialSuccess?: { readonly rejectedSpans: number; readonly errorMessage: string };
   resume(): void;
   close(): Promise<void>;
 }
@@ -100,6 +102,7 @@ interface Waiter {
 class RunningCollector implements Collector {
   readonly spans: CollectedSpan[] = [];
   requests = 0;
+  partialSuccess?: NonNullable<Collector['partialSuccess']>;
   httpPort = 0;
   grpcPort = 0;
   readonly #type: protobuf.Type;
@@ -131,7 +134,7 @@ class RunningCollector implements Collector {
         export: (call: ServerUnaryCall<Buffer, Buffer>, callback: sendUnaryData<Buffer>) => {
           const one: Export = {
             bytes: call.request,
-            answer: () => callback(null, Buffer.alloc(0)),
+            answer: () => callback(null, this.#response()),
             refuse: (http) =>
               callback({ code: http === 503 ? 14 : 3, details: `refused: ${http}` }),
           };
@@ -241,11 +244,20 @@ class RunningCollector implements Collector {
     }
     const one: Export = {
       bytes: headers['content-encoding'] === 'gzip' ? gunzipSync(body) : body,
-      answer: () => response.writeHead(200, { 'content-type': 'application/x-protobuf' }).end(),
+      answer: () =>
+        response.writeHead(200, { 'content-type': 'application/x-protobuf' }).end(this.#response()),
       refuse: (status) => response.writeHead(status).end(),
     };
     response.once('close', () => this.#forget(one));
     this.#take(one);
+  }
+
+  #response(): Buffer {
+    if (this.partialSuccess === undefined) return Buffer.alloc(0);
+    // The definitions are older than this field.
+    const { rejectedSpans, errorMessage } = this.partialSuccess;
+    const fields = protobuf.Writer.create().uint32(10).fork().uint32(8).int64(rejectedSpans);
+    return Buffer.from(fields.uint32(18).string(errorMessage).ldelim().finish());
   }
 
   #take(one: Export): void {

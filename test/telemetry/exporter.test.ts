@@ -1,11 +1,17 @@
 import { readFileSync } from 'node:fs';
-import { ServerCredentials } from '@grpc/grpc-js';
+import { Metadata, ServerCredentials } from '@grpc/grpc-js';
 import t from 'tap';
 import { systemClock } from '../../src/base/clock.js';
-import { CollectorExporter, type ExporterOptions } from '../../src/telemetry/exporter.js';
+import {
+  CollectorExporter,
+  type ExporterOptions,
+  type Loss,
+} from '../../src/telemetry/exporter.js';
 import { type TracingFlags, tracingSettings } from '../../src/telemetry/otel-settings.js';
+import { retryDelayMs } from '../../src/telemetry/otlp-retry.js';
 import { connectToCollector } from '../../src/telemetry/otlp-transport.js';
 import { SpanKind, spanOf } from '../../src/telemetry/span.js';
+import { until } from '../../tools/lab/base/until.js';
 import { Certified } from '../support/certified.js';
 import { startCollector } from './collector.js';
 
@@ -78,14 +84,41 @@ for (const otlpProtocol of ['http', 'grpc'] as const) {
     });
     t.match(collector.spans[1], { name: 'plain', parentId: /^$/, error: /^$/, startNs: 1_000n });
   });
+
+  t.test(
+    `over ${otlpProtocol}, only a passing failure is retried, and rejected spans are lost`,
+    async (t) => {
+      const collector = await startCollector();
+      t.teardown(() => collector.close());
+      const otlp = otlpProtocol === 'http' ? collector.httpUrl : collector.grpcUrl;
+      const lost = Promise.withResolvers<string>();
+      const exporter = exporterOf(
+        { otlp, otlpProtocol },
+        { batchMax: 3, losing: (_, why) => lost.resolve(why) },
+      );
+      await exporter.begin();
+      collector.refuse(503);
+      for (let n = 0; n < 3; n += 1) exporter.record(plain);
+      await collector.until(() => collector.requests === 1, 60_000);
+      collector.partialSuccess = { rejectedSpans: 1, errorMessage: 'over quota' };
+      collector.resume();
+      t.equal(await lost.promise, 'the collector rejected 1 spans: over quota');
+      t.has(exporter.meter, { exported: 2, dropped: 1 });
+      collector.refuse(400);
+      for (let n = 0; n < 3; n += 1) exporter.record(plain);
+      await until('the loss', () => exporter.meter.dropped === 4);
+      t.equal(collector.requests, 3);
+      await exporter.close();
+    },
+  );
 }
 
 t.test(
   'while the collector hangs the queue stays bounded, and the loss is reported once',
   async (t) => {
-    const answers: ((failure: string | undefined) => void)[] = [];
+    const answers: ((loss: Loss | undefined) => void)[] = [];
     const reports: string[] = [];
-    const send = () => new Promise<string | undefined>((answer) => answers.push(answer));
+    const send = () => new Promise<Loss | undefined>((answer) => answers.push(answer));
     const exporter = exporterOf(
       { otlp: 'http://127.0.0.1' },
       {
@@ -99,7 +132,7 @@ t.test(
     for (let n = 0; n < 7; n += 1) exporter.record(plain);
     t.same(exporter.meter, { exported: 0, dropped: 3, queued: 4, limit: 4 });
     t.equal(answers.length, 1, 'one request at a time');
-    for (const failure of ['refused', undefined]) {
+    for (const failure of [{ why: 'refused' }, undefined]) {
       answers.shift()?.(failure);
       await new Promise(setImmediate);
     }
@@ -118,12 +151,32 @@ t.test('over gRPC with TLS, a collector at an IP address needs a certificate for
     const collector = await startCollector({ security: ServerCredentials.createSsl(null, [pair]) });
     t.teardown(() => collector.close());
     const otlp = `https://127.0.0.1:${collector.grpcPort}`;
-    const settings = tracingSettings({ otlp, otlpProtocol: 'grpc' }, {}).collector;
+    const settings = tracingSettings(
+      { otlp, otlpProtocol: 'grpc' },
+      { OTEL_EXPORTER_OTLP_TIMEOUT: '3000' },
+    ).collector;
     if (settings === undefined) throw new Error('tracing is off');
     const transport = await connectToCollector(settings, own, '1.2.3');
     t.teardown(() => transport.close());
     return transport.send(new Uint8Array());
   }
   t.equal(await errorWith('127.0.0.1'), undefined);
-  t.match(await errorWith('localhost'), /does not match certificate/);
+  t.match(await errorWith('localhost'), { why: /does not match certificate/ });
+});
+
+t.test('a collector over gRPC may name the delay, and must do so if it is exhausted', async (t) => {
+  const type = Buffer.from('type.googleapis.com/google.rpc.RetryInfo');
+  // RetryInfo { retry_delay { seconds: 2, nanos: 1,000,000 } }
+  const any = [0x0a, type.length, ...type, 0x12, 8, 0x0a, 6, 0x08, 2, 0x10, 0xc0, 0x84, 0x3d];
+  const metadata = new Metadata();
+  metadata.set('grpc-status-details-bin', Buffer.of(0x1a, any.length, ...any));
+  const delayOf = (fields: object) => retryDelayMs(Object.assign(new Error(), fields));
+  t.strictSame(
+    [14, 8, 3].map((code) => delayOf({ code, metadata })),
+    [2_001, 2_001, undefined],
+  );
+  t.strictSame(
+    [14, 8, 3].map((code) => delayOf({ code })),
+    [0, undefined, undefined],
+  );
 });

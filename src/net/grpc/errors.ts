@@ -1,11 +1,10 @@
-import { BinaryReader, BinaryWriter } from '@bufbuild/protobuf/wire';
+import { BinaryWriter } from '@bufbuild/protobuf/wire';
 import type { ServiceError } from '@grpc/grpc-js';
 import { noBytes } from '../../base/bytes.js';
 import { isReason, KeychainError, statusNumber } from '../../base/errors.js';
+import { detailIn, detailsHeader, fieldsIn, textIn } from '../../base/message-fields.js';
 import type { Header } from '../hpack/header-encoder.js';
 
-/** Where gRPC carries a google.rpc.Status. */
-const detailsHeader = 'grpc-status-details-bin';
 const errorInfoUrl = 'type.googleapis.com/google.rpc.ErrorInfo';
 const domain = 'keychaindb';
 /** Characters of an error's message that are sent: headers carry the message twice, and peers limit their headers. */
@@ -61,8 +60,7 @@ export function fromServiceError(error: ServiceError): KeychainError | undefined
   const [bytes] = error.metadata?.get(detailsHeader) ?? [];
   if (!(bytes instanceof Uint8Array)) return undefined;
   try {
-    const details = fieldsIn(bytes, 3).findLast((any) => textIn(any, 1) === errorInfoUrl);
-    const [info = noBytes] = fieldsIn(details ?? noBytes, 2);
+    const info = detailIn(bytes, errorInfoUrl) ?? noBytes;
     const reason = textIn(info, 1);
     if (textIn(info, 2) !== domain || !isReason(reason)) return undefined;
     const metadata = fieldsIn(info, 3).map((entry) => [textIn(entry, 1), textIn(entry, 2)]);
@@ -83,19 +81,4 @@ function encodeStatus(code: number, error: KeychainError): Uint8Array {
   status.uint32(8).int32(code).uint32(18).string(messageOf(error));
   status.uint32(26).fork().uint32(10).string(errorInfoUrl).uint32(18).bytes(info.finish()).join();
   return status.finish();
-}
-
-/** The contents of all fields with this number. */
-function fieldsIn(message: Uint8Array, number: number): Uint8Array[] {
-  const found: Uint8Array[] = [];
-  for (const reader = new BinaryReader(message); reader.pos < reader.len;) {
-    const [field, wireType] = reader.tag();
-    if (field === number) found.push(reader.bytes());
-    else reader.skip(wireType);
-  }
-  return found;
-}
-
-function textIn(message: Uint8Array, number: number): string {
-  return Buffer.from(fieldsIn(message, number).at(-1) ?? noBytes).toString();
 }
