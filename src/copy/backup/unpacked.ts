@@ -75,9 +75,14 @@ async function* gunzip(file: FileHandle): AsyncIterable<Buffer> {
 /** The one snapshot in the archive. RKE puts the state of its cluster beside it. */
 async function* unzip(file: FileHandle, name: string): AsyncIterable<Buffer> {
   const { fromFdPromise } = await import('yauzl');
-  const zip = await fromFdPromise(file.fd, { autoClose: false });
+  // No name becomes a path here, and the library would refuse RKE's absolute ones.
+  const zip = await fromFdPromise(file.fd, { autoClose: false, decodeStrings: false });
   const snapshots: Entry[] = [];
   for await (const entry of zip.eachEntry()) {
+    if (!entry.canDecodeFileData()) {
+      const message = `${name} is encrypted, or not compressed with deflate: unpack it, and name the snapshot in it`;
+      throw new KeychainError('BAD_REQUEST', message);
+    }
     const start = await startOf(await zip.openReadStreamPromise(entry));
     if (isBbolt(start) || isBackup(start)) snapshots.push(entry);
   }

@@ -129,6 +129,13 @@ t.test(
   },
 );
 
+t.test('the entries of a zip file may have absolute paths, as those of RKE do', async (t) => {
+  const file = join(t.testdir(), 'rke.zip');
+  const renamed = readFileSync(bumped, 'latin1').replaceAll('backup/etcd.db', '/backup/1_etcd');
+  writeFileSync(file, renamed, 'latin1');
+  t.has(await statusOf(file), { revision: 1_005 });
+});
+
 t.test('gzip is unpacked, and other packings name their remedy', async (t) => {
   const file = join(t.testdir(), 'etcd.db');
   const statusOfBytes = (bytes: Buffer) => {
