@@ -8,6 +8,9 @@ import { afterChange, noSuchRole, noSuchUser, rootName, toState, type Users } fr
 /** Bytes of all users and roles: a commit stores them as one record. About 10,000 users fit in. */
 export const usersBytesMax = 1 << 20;
 
+/** Permissions of one role, and roles of one user. Each grant logs the whole role or user, so n grants write n² / 2 items. */
+export const grantsMax = 2_000;
+
 export type UsersChange = NonNullable<AuthChange['change']>;
 /** The parts of a record that differ from "nothing changed". */
 type Changed = Partial<Omit<AuthChanged, 'fingerprint' | 'revision'>>;
@@ -83,6 +86,8 @@ function grantRole({ users, roles }: Users, name: string, role: string): Changed
   // The role root needs no permissions, so nobody has to add it.
   if (role !== rootName && !roles.has(role)) return noSuchRole(role);
   if (user.roles.includes(role)) return {};
+  if (user.roles.length >= grantsMax)
+    return tooManyGrants(`user ${name} has ${user.roles.length} roles`, 'join some roles');
   return { users: [{ ...user, roles: [...user.roles, role].sort() }] };
 }
 
@@ -101,6 +106,10 @@ function grantPermission(state: Users, name: string, given?: Permission): Change
   if (role === undefined) return noSuchRole(name);
   if (given === undefined) return {};
   const others = role.permissions.filter((each) => !isSameRange(each, given));
+  if (others.length >= grantsMax && others.length === role.permissions.length) {
+    const remedy = 'grant a prefix, or use a further role';
+    return tooManyGrants(`role ${name} has ${others.length} permissions`, remedy);
+  }
   const permissions = [...others, given].sort((a, b) => Buffer.compare(a.from, b.from));
   return { roles: [{ name, permissions }] };
 }
@@ -129,6 +138,12 @@ function enable({ enabled, users }: Users, tokenKey: Uint8Array): Changed | Keyc
   const what = root ? `user ${rootName} has no role` : `there is no user ${rootName}`;
   const message = `${what}: without the user ${rootName} with the role ${rootName} nobody could change users any more`;
   return new KeychainError('ROOT_NEEDED', message, { lacks: root ? 'role' : 'user' });
+}
+
+/** Not REQUEST_TOO_LARGE, whose text in etcd's API would hide the cause. */
+function tooManyGrants(count: string, remedy: string): KeychainError {
+  const message = `${count} and the limit is ${grantsMax}: ${remedy}; nothing was applied`;
+  return new KeychainError('BAD_REQUEST', message, { limit: String(grantsMax) });
 }
 
 function rootStays(): KeychainError {

@@ -1,7 +1,7 @@
 import t from 'tap';
 import { KeychainError } from '../../../src/base/errors.js';
 import { Access } from '../../../src/gen/keychaindb/v1/auth.js';
-import { decideChange, usersBytesMax } from '../../../src/model/auth/change.js';
+import { decideChange, grantsMax, usersBytesMax } from '../../../src/model/auth/change.js';
 import { fromState, toState, type Users } from '../../../src/model/auth/users.js';
 import {
   addRole,
@@ -98,4 +98,25 @@ t.test('the stored users are the same ones, in an order of their own', async (t)
   t.same(fromState(toState(one)), one);
   const other = { ...one, users: new Map([...one.users].reverse()) };
   t.same(toState(other), toState(one));
+});
+
+t.test('a role has a limit of permissions, and a user one of roles', async (t) => {
+  const names = Array.from({ length: grantsMax }, (_, at) => `${at}`);
+  const permissionOf = (from: string) => ({
+    access: Access.READ,
+    from: bytes(from),
+    to: undefined,
+  });
+  const grant = (from: string): Change => ({
+    $case: 'grantPermission',
+    value: { role: 'full', permission: permissionOf(from) },
+  });
+  const full = fromState({
+    ...toState(usersAfter()),
+    users: [{ name: 'ann', password: undefined, since: 1, roles: names }],
+    roles: [{ name: 'full', permissions: names.map(permissionOf) }],
+  });
+  t.match(decideChange(full, grant('new')), { message: /2000 permissions and the limit is 2000/ });
+  t.equal(reason(full, grant('7')), 'applied', 'a permission is replaced');
+  t.match(decideChange(full, grantRole('ann', 'full')), { message: /ann has 2000 roles/ });
 });
