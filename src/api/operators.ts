@@ -38,7 +38,7 @@ export class Operators implements OperatorCheck {
   /** Throws the reason why the caller may not make a call. @param path of the gRPC method */
   async permit(path: string, token: string | undefined, peer: Peer): Promise<void> {
     const uncertified = notOperator(peer, path);
-    const caller = { verb: path, user: claimedUser(token) };
+    const caller = { verb: path, user: claimedUser(token), address: peer.address };
     try {
       if (uncertified !== undefined) await this.#permitRoot(token, uncertified);
       else if (!(await this.#permitCertified(token))) caller.user = certifiedUser(token) ?? '';

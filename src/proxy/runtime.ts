@@ -34,7 +34,7 @@ import {
   validateOperation,
 } from '../model/operations/lookup.js';
 import { isShort } from '../model/view.js';
-import { type Connection, callerWaits, senderAt } from '../rpc/call.js';
+import { callerWaits, senderAt } from '../rpc/call.js';
 import type { Edge } from '../rpc/operations.js';
 import type { Dialer } from '../rpc/streams/channel.js';
 import { Keepalive } from '../rpc/streams/keepalive.js';
@@ -87,10 +87,6 @@ export interface ProxyOptions {
   fatal(error: unknown): void;
   /** Tells an operator of a problem. */
   notice?(text: string): void;
-}
-
-interface RoutedCaller extends Caller {
-  readonly client: Connection | undefined;
 }
 
 /** Milliseconds that a failover takes at most, with the default timeouts. */
@@ -149,7 +145,7 @@ class RunningProxy implements ProxyHandle {
   /** Opens operation streams that close when they are dead. */
   readonly #dialer: ProxyOptions['nodes'];
   /** By token; bounded by the core's `operationsMax`. */
-  readonly #callers = new RenewingMap<number, RoutedCaller>();
+  readonly #callers = new RenewingMap<number, Caller>();
   readonly #recent = new RecentAnswers();
   readonly logins: Logins;
   readonly queue: FairQueue;
@@ -295,7 +291,7 @@ class RunningProxy implements ProxyHandle {
     const invalid = validateOperation(asked, this.#options.limits);
     return new Promise((answer) => {
       const now = this.#clock.monotonic();
-      const caller: RoutedCaller = {
+      const caller: Caller = {
         answer,
         operation,
         edge,

@@ -8,6 +8,7 @@ import type { RequestId } from '../gen/keychaindb/v1/log.js';
 import type { Events } from '../log/loop/loop.js';
 import { isRead, keysOf, revisionIn, verbOf } from '../model/operations/lookup.js';
 import { madeRevision } from '../model/operations/made-revision.js';
+import type { Connection } from '../rpc/call.js';
 import type { Edge } from '../rpc/operations.js';
 import { contextOf, isSampled, parentIdOf, traceIdOf } from '../rpc/streams/trace-context.js';
 import type { RequestMeter } from '../telemetry/request-meter.js';
@@ -77,6 +78,8 @@ export interface NotedWrite {
 export interface Asking {
   readonly operation: Operation;
   readonly edge: Edge;
+  /** Undefined: the process itself asks. */
+  readonly client?: Connection | undefined;
   readonly beganAt: number;
   /** The caller's context, or no bytes. */
   readonly parent: Uint8Array;
@@ -187,7 +190,7 @@ export class ProxyTracing {
     const milliseconds = now - beganAt;
     meter.observe(verb, reasonStatus(reason), reason, milliseconds);
     this.#telemetry.answered(verb, reason, milliseconds, operation.trace);
-    this.#telemetry.audit?.answered(operation, reason);
+    this.#telemetry.audit?.answered(operation, reason, caller.client);
     if (typeof edge !== 'string') clients?.answered(edge, operation, result, milliseconds, now);
     const isFailed = reason !== '' && reasonStatus(reason) !== 'INVALID_ARGUMENT';
     const isNoted =

@@ -18,7 +18,7 @@ export function acceptWatches(
 /** The watches of one client. */
 class WatchStream implements ChannelHandler<WatchRequest> {
   readonly #watches: ClientWatches;
-  readonly #token: string | undefined;
+  readonly #caller: Pick<Channel<never>, 'token' | 'clientAddress'>;
   readonly #sender: WatchSender;
   readonly #gathered: GatheredChanges;
   readonly #open = new Map<number, OpenWatch>();
@@ -27,7 +27,7 @@ class WatchStream implements ChannelHandler<WatchRequest> {
 
   constructor(watches: ClientWatches, channel: Channel<WatchResponse>, clock: Clock) {
     this.#watches = watches;
-    this.#token = channel.token;
+    this.#caller = channel;
     this.#sender = new WatchSender(channel, watches.memory, () => {
       if (!this.#wasFull) return;
       this.#wasFull = false;
@@ -65,8 +65,9 @@ class WatchStream implements ChannelHandler<WatchRequest> {
       return;
     }
     const outlet = start.gather === true ? this.#gathered : sender;
-    const token = start.token ?? this.#token;
+    const token = start.token ?? this.#caller.token;
     const watch = this.#watches.open(token === undefined ? start : { ...start, token }, {
+      clientAddress: this.#caller.clientAddress,
       isFull: () => {
         this.#wasFull ||= sender.isFull;
         return sender.isFull;

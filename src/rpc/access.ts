@@ -11,7 +11,7 @@ export interface AccessOptions {
   /** The guard asks the chain about the calls of operators: the login of root may stand for a certificate there. */
   readonly asksChain?: boolean;
   /** Writes a line of the audit log. */
-  audit?(entry: { readonly verb: string; readonly user: string; readonly reason: string }): void;
+  audit?(entry: Readonly<Record<'verb' | 'user' | 'address' | 'reason', string>>): void;
 }
 
 /**
@@ -65,7 +65,12 @@ export class Access {
     refusal: KeychainError | undefined,
   ): KeychainError | undefined {
     const user = peer.identity?.commonName ?? '';
-    this.#options.audit?.({ verb: path, user, reason: refusal?.reason ?? '' });
+    this.#options.audit?.({
+      verb: path,
+      user,
+      address: peer.address,
+      reason: refusal?.reason ?? '',
+    });
     return refusal;
   }
 }

@@ -15,7 +15,7 @@ export interface Connection {
 }
 
 /** The address of a caller without its port, which differs for each connection. An IPv4 address has its usual form. */
-export function hostOf({ address }: Peer): string {
+export function hostOf({ address }: Pick<Peer, 'address'>): string {
   return address.replace(/:\d+$/, '').replace(/^::ffff:(?=\d+\.)/, '');
 }
 

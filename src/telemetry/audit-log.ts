@@ -1,4 +1,5 @@
 import type { Clock } from '../base/clock.js';
+import { hostOf } from '../rpc/call.js';
 import type { Logger } from './log.js';
 
 /** One line of the audit log. It has no secret, and keys only where spans show them, too. */
@@ -7,6 +8,8 @@ export interface AuditEntry {
   readonly verb: string;
   /** As the caller says; `reason` tells whether it is true. '': nobody. */
   readonly user: string;
+  /** The caller's host:port. Undefined: the cluster itself acts. */
+  readonly address?: string | undefined;
   /** '': the call was permitted. */
   readonly reason: string;
   /** The change that an operator asked for. */
@@ -25,8 +28,15 @@ export function startAuditLog(log: Logger, clock: Pick<Clock, 'monotonic'>): Aud
   const lines = log.child({});
   lines.level = 'info';
   let [since, refused, unsaid] = [0, 0, 0];
-  return ({ verb, user, reason, change, keys }) => {
-    const fields = { audit: cut(verb), reason, user: cut(user), change: cut(change), keys };
+  return ({ verb, user, address, reason, change, keys }) => {
+    const fields = {
+      audit: cut(verb),
+      reason,
+      user: cut(user),
+      address: address && hostOf({ address }),
+      change: cut(change),
+      keys,
+    };
     if (reason === '' || reason === 'OUTCOME_UNKNOWN') {
       lines.info(fields, reason === '' ? 'audit: done' : 'audit: outcome unknown');
       return;

@@ -237,6 +237,11 @@ t.test('the audit log has the refusals of every port, and the work of operators'
   ] as const) {
     t.match(auditOf(id), line, `${id}: ${line.source}`);
   }
+  const refusals = (lab.log('proxy-1') + lab.log('node-1')).match(/^.*"audit: refused".*$/gm);
+  t.same(
+    refusals?.filter((each) => !each.includes('"address":"127.0.0.1"')),
+    [],
+  );
 });
 
 t.test('rights are given and taken while no coordinator runs', async (t) => {

@@ -159,6 +159,7 @@ class WatchStream implements ChannelHandler<WatchRequest> {
       request,
       newest,
       watches: this.#options.watches,
+      clientAddress: this.#channel.clientAddress,
       start: previousValues ? { ...start, deferPrevious: true } : start,
       previousValues,
       sender: this.#sender,

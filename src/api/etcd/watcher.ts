@@ -24,6 +24,7 @@ export interface WatcherOptions {
   readonly id: string;
   readonly request: Pick<WatchCreateRequest, 'fragment'>;
   readonly watches: Watching;
+  readonly clientAddress?: string | undefined;
   /** Names the first revision that the client wants. */
   readonly start: WatchStart;
   /** The newest revision when the watch began. */
@@ -57,6 +58,10 @@ export class Watcher implements WatchReader, Positioned {
     this.first = options.start.revision;
     this.position = this.first - 1;
     this.#open = options.watches.open(options.start, this);
+  }
+
+  get clientAddress(): string | undefined {
+    return this.#options.clientAddress;
   }
 
   askProgress(told: (revision: number) => void): void {

@@ -112,7 +112,7 @@ function watch({ context, call, query, encodedQuery }: ApiRequest<typeof watchQu
       }
       const window = new SendWindow(outletOf(response), watches.memory, () => open.resume());
       context.meter?.opened(call);
-      const reader = new HttpReader(response, isEvents ? events : lines, window, call.onSent);
+      const reader = new HttpReader(response, isEvents ? events : lines, window, call);
       const open = watches.open(start, reader);
       sendHeartbeats(response, clock, () => reader.progress());
       response.on('close', () => open.close());
@@ -159,6 +159,7 @@ function sharedText(ofRevision: Format['changes']): Format['shared'] {
 }
 
 class HttpReader implements WatchReader {
+  readonly clientAddress: string;
   readonly #response: HttpResponse;
   readonly #format: Format;
   readonly #window: SendWindow;
@@ -166,8 +167,9 @@ class HttpReader implements WatchReader {
   /** The client was sent every change through this revision. */
   #revision = 0;
 
-  constructor(response: HttpResponse, format: Format, window: SendWindow, onSent: Call['onSent']) {
-    this.#onSent = onSent;
+  constructor(response: HttpResponse, format: Format, window: SendWindow, call: Call) {
+    this.clientAddress = call.connection.peer.address;
+    this.#onSent = call.onSent;
     this.#window = window;
     this.#response = response;
     this.#format = format;

@@ -50,13 +50,14 @@ class Accepted implements FrameHandler, Arrival {
   readonly share: RequestShare;
   readonly #caller: Connection;
   readonly #guard: Guard;
-  readonly #channel = new StreamChannel<unknown, unknown>();
+  readonly #channel: StreamChannel<unknown, unknown>;
   #stream: FramedStream<unknown, unknown> | undefined;
   heldBytes = 0;
   heardAtTick = 0;
 
   constructor(socket: Socket, guard: Guard) {
     this.#caller = guard.connect(peerOf(socket), (error) => this.refuse(error));
+    this.#channel = new StreamChannel(undefined, this.#caller.peer.address);
     this.share = this.#caller.account.requests;
     this.#guard = guard;
     this.connection = new FrameConnection(socket, this);

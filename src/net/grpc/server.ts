@@ -220,7 +220,7 @@ function openChannel(
   method: StreamMethod,
   call: GrpcCall,
 ): StreamChannel<unknown, unknown> {
-  const channel = new StreamChannel<unknown, unknown>(call.token);
+  const channel = new StreamChannel<unknown, unknown>(call.token, call.connection.peer.address);
   // The owner may be closing the channel just now, and has its own reason.
   call.whenGone(() => queueMicrotask(() => channel.ended('cancelled')));
   // Some clients send nothing before they have the headers. etcd sends them with its first message.

@@ -21,7 +21,7 @@ export interface HttpEndpoint {
   /** Bytes of the longest key that a path may hold. */
   readonly keyBytesMax?: number;
   /** Writes a line of the audit log. */
-  audit?(entry: { readonly verb: string; readonly user: string; readonly reason: string }): void;
+  audit?(entry: Readonly<Record<'verb' | 'user' | 'address' | 'reason', string>>): void;
 }
 
 export interface Listener {

@@ -130,7 +130,8 @@ export class Router {
 
     const foreign = route.isHealth ? undefined : this.#foreign(message, route);
     if (foreign !== undefined) {
-      audit?.({ verb: route.path, user: '', reason: foreign.reason });
+      const { address } = call.connection.peer;
+      audit?.({ verb: route.path, user: '', address, reason: foreign.reason });
       return refusal(foreign);
     }
     // The same callers may use a route and the method that it stands for.

@@ -4,6 +4,7 @@ import type { UsersChange } from '../../model/auth/change.js';
 import { userIn } from '../../model/auth/token.js';
 import { keysOf } from '../../model/operations/lookup.js';
 import type { Asked } from '../../model/operations/operation.js';
+import type { Connection } from '../../rpc/call.js';
 import { certifiedUser } from '../../rpc/certified-user.js';
 import type { AuditLog } from '../../telemetry/audit-log.js';
 import { keysText } from '../../telemetry/write-spans.js';
@@ -19,25 +20,29 @@ export class Audit {
     this.#contentBytes = contentBytes;
   }
 
-  answered({ operation: asked, token }: Operation, reason: string): void {
+  answered({ operation: asked, token }: Operation, reason: string, client?: Connection): void {
     if (asked === undefined) return;
     const { $case: verb } = asked;
     const isSwitch = asked.$case === 'changeStandby' && asked.value.change?.$case === 'mode';
     const isWork = isSwitch || verb === 'login' || verb === 'changeAuth' || verb === 'compact';
     const isBackup = asked.$case === 'getAuth' && asked.value.save === true;
     if (!isWork && !isBackup && (!isRefusal(reason) || isForRevision(asked))) return;
+    // The proxy logs in the user of a certificate. If that fails, the client's own request has the line.
+    const isOwnLogin = asked.$case === 'login' && asked.value.certified === true && !client;
+    if (isOwnLogin && isRefusal(reason)) return;
     const user = asked.$case === 'login' ? asked.value.user : claimedUser(token);
     const change = asked.$case === 'changeAuth' ? textOf(asked.value.change?.change) : undefined;
     const keys = this.#contentBytes > 0 ? keysText(keysOf(asked), this.#contentBytes) : '';
     this.#report({
-      ...{ verb: isBackup ? 'backup' : verb, user, reason },
+      ...{ verb: isBackup ? 'backup' : verb, user, address: client?.peer.address, reason },
       ...(change !== undefined && { change }),
       ...(keys !== '' && { keys }),
     });
   }
 
-  watchEnded(token: string | undefined, reason: string): void {
-    if (isRefusal(reason)) this.#report({ verb: 'watch', user: claimedUser(token), reason });
+  watchEnded(token: string | undefined, reason: string, address: string | undefined): void {
+    if (!isRefusal(reason)) return;
+    this.#report({ verb: 'watch', user: claimedUser(token), address, reason });
   }
 }
 

@@ -74,7 +74,8 @@ export class Logins {
     if (hasSecret(asked.operation)) return this.#withSecret(asked, edge);
     const claimed = whyNotCertified(asked);
     if (claimed === undefined) return this.#asCaller(asked, edge);
-    this.#options.audit?.answered(asked, claimed.reason);
+    const client = typeof edge === 'string' ? undefined : edge.connection;
+    this.#options.audit?.answered(asked, claimed.reason, client);
     return Promise.resolve(errorResult(asked.id, claimed));
   }
 
@@ -93,7 +94,7 @@ export class Logins {
         reader.tell(changes, revision);
       },
       refuse: (error) => {
-        audit?.watchEnded(start.token, error.reason);
+        audit?.watchEnded(start.token, error.reason, reader.clientAddress);
         reader.refuse(error);
       },
     };

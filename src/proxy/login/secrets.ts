@@ -154,7 +154,8 @@ export class Secrets {
     // A stranger must not keep the threads busy.
     const status = await this.#ask(given, 'getAuth', { local: false, summary: true });
     const refusal = whyNoOperator(status);
-    if (refusal !== undefined) this.#options.audit?.answered(given.operation, refusal.reason);
+    if (refusal !== undefined)
+      this.#options.audit?.answered(given.operation, refusal.reason, given.client);
     const change = request.change?.change;
     if (refusal !== undefined || change === undefined) {
       throw refusal ?? new KeychainError('BAD_REQUEST', 'change: it is missing');

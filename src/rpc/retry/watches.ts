@@ -17,6 +17,8 @@ import { Backoff } from './backoff.js';
 
 /** What one watch tells its reader. */
 export interface WatchReader {
+  /** host:port, for the audit log of a proxy. */
+  readonly clientAddress?: string | undefined;
   /**
    * The reader doesn't keep up: it gets nothing more until `resume` is called.
    * @param changes those that it would get now; absent: the watch is about to begin again

@@ -38,6 +38,8 @@ export interface Channel<Out> {
   readonly isClosed: boolean;
   /** The token of a login, in the metadata of the stream. */
   readonly token?: string | undefined;
+  /** host:port of the process that opened the stream. Only the end that accepted it knows this. */
+  readonly clientAddress?: string | undefined;
   /** The other end has proved by its certificate that it is a proxy. */
   readonly isOfProxy?: boolean;
   /** Both ends are in this process, so the channel can't be open and dead. */

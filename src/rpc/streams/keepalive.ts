@@ -229,6 +229,10 @@ class WatchedStream<Out, In> implements Channel<Out>, ChannelHandler<In> {
     return this.channel?.isOfProxy === true || this.channel?.isWithinProcess === true;
   }
 
+  get clientAddress(): string | undefined {
+    return this.channel?.clientAddress;
+  }
+
   get token(): string | undefined {
     return this.channel?.token;
   }

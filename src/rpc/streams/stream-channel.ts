@@ -18,6 +18,7 @@ export interface MessageStream<Out> {
 /** A channel on a stream of any transport. Messages wait here until the stream has room for them. */
 export class StreamChannel<Out, In> implements Channel<Out> {
   readonly token: string | undefined;
+  readonly clientAddress: string | undefined;
   isOfProxy = false;
   #stream: MessageStream<Out> | undefined;
   #handler: ChannelHandler<In> | undefined;
@@ -29,7 +30,8 @@ export class StreamChannel<Out, In> implements Channel<Out> {
   #end = (stream: MessageStream<Out>): void => stream.end('the channel is closed');
 
   /** @param token of the user that opened the stream */
-  constructor(token?: string) {
+  constructor(token?: string, clientAddress?: string) {
+    this.clientAddress = clientAddress;
     this.token = token;
   }
 
