@@ -171,7 +171,8 @@ const typeNames: Readonly<Record<string, string>> = {
   string: 'a string',
 };
 
-function expectedBy({ type, pattern, enum: words, anyOf }: TSchema): string {
+function expectedBy({ type, pattern, enum: words, const: only, anyOf }: TSchema): string {
+  if (only !== undefined) return JSON.stringify(only);
   if (words !== undefined) return words.join(' or ');
   if (pattern !== undefined) return 'a string of digits';
   return anyOf?.map(expectedBy).filter(Boolean).join(' or ') ?? typeNames[type] ?? '';

@@ -85,7 +85,8 @@ t.test('what a flag would not take a file may not say', async (t) => {
   );
   await t.rejects(valuesOf('get', { output: 'xml' }, ['key']), /one of table, json/);
   await t.rejects(valuesOf('node', '{"id": '), /is not JSON: value expected at line 1, column 8/);
-  await t.rejects(valuesOf('node', '[]'), /not a JSON object/);
+  await t.rejects(valuesOf('node', '[]'), /it must have keys with values/);
+  await t.rejects(valuesOf('node', '\n'), /config file .*: it is empty/);
 });
 
 t.test('switches take their words, and a file may be YAML or have a byte order mark', async (t) => {

@@ -1,6 +1,7 @@
 import t from 'tap';
 import type { KeychainClient } from '../../src/client/client.js';
 import { applyAccounts, declaredAccounts } from '../../src/copy/import/declared-accounts.js';
+import { runCommand } from '../support/commands.js';
 import { clientFor, startLab } from '../support/labs.js';
 import { refusal } from '../support/refusal.js';
 
@@ -22,6 +23,15 @@ async function apply(content: object, { prune = false, by = admin } = {}): Promi
     hasCertificate: false,
   });
 }
+
+t.test('an error names the file and the cause', async (t) => {
+  const dir = t.testdir({ 'users.yml': 'users: {}\nroles: {a: [{access: all}]}' });
+  const at = `--endpoints=${lab.addresses('proxy')}`;
+  t.match(await runCommand(['auth', 'apply', `${dir}/users.yml`, at]), {
+    stderr: /users.yml: roles.a\[0\].access: it is not "read" or "write"/,
+  });
+  t.match(await runCommand(['auth', 'apply', '-', at]), { stderr: /stdin: it is empty/ });
+});
 
 t.test('a wrong file changes nothing', async (t) => {
   const withRole = (permission: object) => apply({ users: { root }, roles: { app: [permission] } });

@@ -170,9 +170,12 @@ export const auth = group('auth', 'Turn access control on or off.', [
       const text = isStdin(file)
         ? decodeText(await readStdin('the users'), 'stdin')
         : readTextFile(file, file);
-      const wanted = await declaredAccounts(parseConfig(text, file), (path) =>
-        passwordFrom(path, 'passwordFile', ''),
-      );
+      const wanted = await Promise.try(() =>
+        declaredAccounts(parseConfig(text, file), (path) => passwordFrom(path, 'passwordFile', '')),
+      ).catch((thrown: unknown) => {
+        const { reason, message, metadata } = KeychainError.from(thrown);
+        throw new KeychainError(reason, `${isStdin(file) ? 'stdin' : file}: ${message}`, metadata);
+      });
       await done(
         applyAccounts(wanted, auth, {
           prune: flags.prune,
