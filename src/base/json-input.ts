@@ -100,23 +100,17 @@ function throwFirstFault(text: string, wording: Wording): void {
 
 const compiled = new WeakMap<TSchema, TypeCheck<TSchema>>();
 
-/**
- * Returns the value if it fits the schema. An error names the path and, for an unknown member, the nearest known name.
- * @param dropHarmless removes members that ask for nothing from a value that does not fit
- */
+/** Returns the value if it fits the schema. An error names the path and, for an unknown member, the nearest known name. */
 export function checked<S extends TSchema>(
   schema: S,
   value: unknown,
   wording: Wording = {},
-  dropHarmless?: (value: unknown) => void,
 ): Static<S> {
   let check = compiled.get(schema);
   if (check === undefined) {
     check = TypeCompiler.Compile(schema);
     compiled.set(schema, check);
   }
-  if (check.Check(value)) return value;
-  dropHarmless?.(value);
   if (check.Check(value)) return value;
   throw explained(bestOf(check.Errors(value)), wording);
 }

@@ -3,7 +3,6 @@ import { equalBytes } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { checked, parseJson } from '../../base/json-input.js';
 import { compareKeys } from '../../base/key-order.js';
-import { nearestName } from '../../base/nearest-name.js';
 import { atOnce, batches } from '../../base/sequences.js';
 import type { KeychainClient } from '../../client/keychain-client.js';
 import type { TxnStep } from '../../model/operations/transaction.js';
@@ -161,7 +160,7 @@ async function create(
 }
 
 const text = Type.Optional(Type.String());
-/** The store assigns these itself. */
+/** Comments, and the numbers that the store assigns itself. */
 const ignored = Type.Optional(Type.Unknown());
 const Line = Type.Object(
   {
@@ -176,46 +175,54 @@ const Line = Type.Object(
     revision: ignored,
     createRevision: ignored,
     version: ignored,
+    comment: ignored,
+    '//': ignored,
   },
   { additionalProperties: false },
 );
 
-/** Fields by which other stores say that a key expires or is gone, or how its bytes are encoded. */
-const meaningful = /ttl|expir|lease|delet|tombstone|encod|base64|b64|hex|^(create|mod)_revision$/i;
-
-/** Without `more`, which is too like `note`. */
-const namesOfData = Object.keys(Line.properties).filter((name) => name !== 'more');
-
-/** Files have further fields, such as `comment` or `owner`. A misspelt field stays, and so does one that would change the key. */
-function dropAnnotations(line: unknown): void {
-  if (typeof line !== 'object' || line === null) return;
-  for (const name of Object.keys(line)) {
-    const isNear = nearestName(name, namesOfData) !== undefined;
-    if (!(isNear || Object.hasOwn(Line.properties, name) || meaningful.test(name)))
-      Reflect.deleteProperty(line, name);
-  }
+interface ForeignFormat {
+  readonly matches: (line: Readonly<Record<string, unknown>>) => boolean;
+  readonly refusal: string;
 }
 
-/** `export` writes these three as numbers; `get -o json` and the HTTP API write them as text. */
-function isOutputOfGet(value: unknown): boolean {
-  const { revision, createRevision, version } = Object(value);
-  return [revision, createRevision, version].every((each) => typeof each === 'string');
-}
+const ofEtcd = `{keyBase64: .key, valueBase64: (.value // ""), lease}`;
+const ofConsul = `{key, valueBase64: (.value // "")}`;
+
+/** Their lines look like ours, and would store the base64 text. */
+const foreignFormats: readonly ForeignFormat[] = [
+  {
+    // `export` writes these three as numbers; `get -o json` and the HTTP API write them as text.
+    matches: ({ revision, createRevision, version }) =>
+      [revision, createRevision, version].every((each) => typeof each === 'string'),
+    refusal:
+      'this is the output of `get -o json`, whose keys and values are base64: import the output of `export`',
+  },
+  {
+    matches: ({ flags }) => typeof flags === 'number',
+    refusal: `this is an export of Consul, whose values are base64: convert it with jq -c '${ofConsul}'`,
+  },
+  {
+    matches: ({ header }) => header !== undefined && 'cluster_id' in Object(header),
+    refusal: `this is the output of \`etcdctl get -w json\`: use import --from-etcd, or convert it with jq -c '.kvs[] | ${ofEtcd}'`,
+  },
+  {
+    matches: (line) => 'mod_revision' in line,
+    refusal: `this is a key of \`etcdctl get -w json\`, in base64: use import --from-etcd, or convert it with jq -c '${ofEtcd}'`,
+  },
+];
 
 /** Throws KeychainError BAD_REQUEST. */
 export function parseLine(json: string): KeyLine {
+  if (json.trimStart().startsWith('[')) {
+    throw wrong(
+      `this is a JSON array, and each line must hold one object: convert it with jq -c '.[]', or the output of \`consul kv export\` with jq -c '.[] | ${ofConsul}'`,
+    );
+  }
   const parsed = parseJson(json, { isLine: true, hint: '; each line holds one whole object' });
-  if (isOutputOfGet(parsed)) {
-    throw wrong(
-      'this is the output of `get -o json`, whose keys and values are base64: import the output of `export`',
-    );
-  }
-  if (typeof Object(parsed).flags === 'number') {
-    throw wrong(
-      "this is an export of Consul, whose values are base64: convert it with jq -c '{key, valueBase64: .value}'",
-    );
-  }
-  const line = checked(Line, parsed, {}, dropAnnotations);
+  const foreign = foreignFormats.find(({ matches }) => matches(Object(parsed)));
+  if (foreign !== undefined) throw wrong(foreign.refusal);
+  const line = checked(Line, parsed);
   const key = bytesOf('key', line.key, line.keyBase64);
   if (key.byteLength === 0) throw wrong('the key is empty: a key has at least one byte');
   const lease = line.lease && line.lease !== '0' ? String(line.lease) : undefined;

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { setImmediate } from 'node:timers/promises';
 import * as fc from 'fast-check';
 import t from 'tap';
+import { decodeLines } from '../../../src/base/text-file.js';
 import { exportLines } from '../../../src/copy/backup/export-lines.js';
 import { importLines, parseLine } from '../../../src/copy/backup/import-lines.js';
 import { lineOf } from '../../../src/copy/backup/key-line.js';
@@ -37,9 +38,9 @@ t.test('a key without a lease is imported, however the line says so', async (t) 
   }
 });
 
-t.test('further fields of a line are ignored', async (t) => {
+t.test('a comment in a line is ignored', async (t) => {
   const plain = { key: 'a', value: '1' };
-  for (const name of ['comment', '//', 'owner', 'exportedAt', 'tags', 'source', 'note']) {
+  for (const name of ['comment', '//']) {
     const line = JSON.stringify({ ...plain, [name]: { any: 'thing' } });
     t.same(parseLine(line), parseLine(JSON.stringify(plain)), name);
   }
@@ -49,7 +50,12 @@ t.test('an error names the line, and the lines before it are imported', async (t
   for (const [wrong, message] of [
     ['{"key":"b"', /not JSON: .* at column 11/],
     ['{"key":"YQ==","value":"MQ==","revision":"5","createRevision":"5","version":"1"}', /`export`/],
-    ['[]', /not a JSON object/],
+    ['7', /not a JSON object/],
+    ['[', /JSON array.*consul kv export/],
+    ['{"header":{"cluster_id":1},"kvs":[]}', /etcdctl get -w json.*\.kvs\[\]/],
+    ['{"key":"Yg==","value":"","mod_revision":2}', /etcdctl get -w json/],
+    ['{"key":"b","value":"","validUntil":1}', /validUntil: unknown field/],
+    ['{"key":"b","value":"","more":false}', /more: it is not true/],
     ['{"key":"b"}', /one of value and valueBase64/],
     ['{"value":"b"}', /one of key and keyBase64/],
     ['{"key":"","value":"b"}', /at least one byte/],
@@ -143,8 +149,14 @@ t.test('keys, values and TTLs survive an export, and every cut of it is refused'
         );
         for (const kept of lines.keys())
           await assert.rejects(putsOf(lines.slice(0, kept)), /f is (empty|cut after line)/);
+        const file = Buffer.from(lines.join('\n'));
+        for (const bytes of file.keys()) {
+          const cut = decodeLines(ReadableStream.from([file.subarray(0, bytes)]), 'f');
+          await assert.rejects(Array.fromAsync(cut).then(putsOf), { reason: 'BAD_REQUEST' });
+        }
       },
     ),
+    { numRuns: 30 },
   );
   t.same(await putsOf(await Array.fromAsync(exportLines([], leases as never))), []);
 });
