@@ -11,6 +11,11 @@ export function addressOf(text: string): Address {
   return { host, port: Number(text.slice(colon + 1)) };
 }
 
+/** The file of a Unix socket, whose address is unix://PATH. Undefined: the address is another one. */
+export function socketFileOf(address: string): string | undefined {
+  return /^unix:\/\/(.+)$/s.exec(address)?.[1];
+}
+
 export interface Endpoint {
   /** HOST:PORT, if the text was valid. */
   readonly address: string;

@@ -6,8 +6,8 @@ export const keyBytesCeiling = 64 << 10;
 export const valueBytesMaxDefault = 3 << 19;
 /** The largest that a flag may allow: etcd's manual advises no more. */
 export const valueBytesCeiling = 10 << 20;
-/** Letters of the id of a node, a coordinator, a proxy. */
-export const idBytesMax = 64;
+/** Letters of the id of a node, a coordinator, a proxy. Any host name fits. */
+export const idBytesMax = 253;
 /** The largest number in a uint32 field of a message. */
 export const uint32Max = 0xffff_ffff;
 /** gRPC message limit: a change of the largest value with its previous value fits, and so does a batch that is cut at 2 MiB. */

@@ -1,6 +1,8 @@
 import type { Socket } from 'node:net';
 import { BehaviorSubject } from 'rxjs';
+import { socketFileOf } from '../base/address.js';
 import { pause, systemClock } from '../base/clock.js';
+import { KeychainError } from '../base/errors.js';
 import { Guard, type GuardOptions } from '../rpc/guard.js';
 import { serviceNames } from '../rpc/method.js';
 import { FramedServer } from './frames/server.js';
@@ -29,6 +31,10 @@ export interface ListenOptions
 /** Serves methods over gRPC and frames, and routes over HTTP/1.1 and HTTP/2, at one address. Rejects with ADDRESS_IN_USE, naming the flag. */
 export async function listen(options: ListenOptions): Promise<Listener> {
   const { address, flag, http, security } = options;
+  if (security !== undefined && socketFileOf(address) !== undefined) {
+    const message = `${address} (${flag}) is a Unix socket, which has no TLS: remove it, or --cert-file`;
+    throw new KeychainError('BAD_REQUEST', message, { flag, address });
+  }
   const serving$ = new BehaviorSubject(false);
   const methods = [...options.methods, ...healthMethods(serviceNames(options.methods), serving$)];
   const guard = new Guard({ ...options, methods, access: security?.access });

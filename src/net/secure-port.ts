@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { createServer as createTlsServer } from 'node:tls';
+import { createServer as createTlsServer, type SecureVersion } from 'node:tls';
 import { noBytes } from '../base/bytes.js';
 import { httpNumber, KeychainError } from '../base/errors.js';
 import type { Access } from '../rpc/access.js';
@@ -28,6 +28,7 @@ export interface PortSecurity {
   readonly acceptsPlain: boolean;
   /** Of TLS 1.2, as OpenSSL lists them; by default those of Node. */
   readonly ciphers?: string | undefined;
+  readonly maxVersion?: SecureVersion | undefined;
   /** By default both versions of HTTP. */
   readonly alpn?: string[] | undefined;
 }
@@ -38,13 +39,19 @@ export function secured(inside: Protocols, refusals: Protocols, security: PortSe
   return { ...(security.acceptsPlain ? inside : refusals), tls };
 }
 
-function terminator({ certificates, ciphers, alpn }: PortSecurity): TlsConnections['open'] {
+function terminator({
+  certificates,
+  ciphers,
+  maxVersion,
+  alpn,
+}: PortSecurity): TlsConnections['open'] {
   /** Connections that are shaking hands, by the address of the client. */
   const opening = new Map<string, TakeConnection>();
   const addressOf = (socket: Socket): string => `${socket.remoteAddress} ${socket.remotePort}`;
   const server = createTlsServer({
     ...certificates.contents,
     ciphers,
+    maxVersion,
     // A proxy that offers both may carry gRPC, which needs h2. The routes work over both.
     ALPNProtocols: alpn ?? ['h2', 'http/1.1'],
     handshakeTimeout: handshakeMs,
@@ -60,7 +67,9 @@ function terminator({ certificates, ciphers, alpn }: PortSecurity): TlsConnectio
     else take(socket);
   });
   server.on('tlsClientError', (_error, socket) => socket.destroy());
-  certificates.whenChanged(() => server.setSecureContext({ ...certificates.contents, ciphers }));
+  certificates.whenChanged(() =>
+    server.setSecureContext({ ...certificates.contents, ciphers, maxVersion }),
+  );
   return (socket, opened) => {
     const client = addressOf(socket);
     opening.set(client, opened);

@@ -1,10 +1,11 @@
 import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
-import { addressOf } from '../base/address.js';
+import { addressOf, socketFileOf } from '../base/address.js';
 import { afterArrivals, systemClock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { isFrameKind } from './frames/connection.js';
+import { removeStaleSocket } from './socket/stale-socket.js';
 
 /** Serves the connections of one protocol. The bytes that told the protocol can be read again. */
 export type TakeConnection = (socket: Socket) => void;
@@ -56,7 +57,7 @@ export class SharedPort {
 
   /**
    * Listens at every address that the host name has. Rejects with ADDRESS_IN_USE, naming the flag.
-   * @param address host:port; port 0: any free one
+   * @param address host:port, or unix://PATH; port 0: any free one
    */
   static async listen(
     address: string,
@@ -66,7 +67,13 @@ export class SharedPort {
   ): Promise<SharedPort> {
     const shared = new SharedPort(protocols, limits);
     const { host, port } = addressOf(address);
+    const path = socketFileOf(address);
     try {
+      if (path !== undefined) {
+        await shared.#bindFile(path);
+        shared.address = address;
+        return shared;
+      }
       const bound = await shared.#bindAll(host, port);
       shared.address = `${address.slice(0, address.lastIndexOf(':'))}:${bound}`;
       return shared;
@@ -90,6 +97,26 @@ export class SharedPort {
     for (const socket of this.#silent) socket.destroy();
   }
 
+  #newServer(): Server {
+    // A client of HTTP/1.1 may end its side after the request, and still wait for the answer.
+    return createServer({ allowHalfOpen: true, noDelay: true, keepAlive: true }, (socket) => {
+      if (this.#protocols.admits?.(socket) === false) {
+        socket.destroy();
+        return;
+      }
+      const [oldest] = this.#silent;
+      if (this.#silent.size >= this.#limits.silentMax) oldest?.destroy();
+      this.#hear(socket, this.#protocols);
+    });
+  }
+
+  async #bindFile(path: string): Promise<void> {
+    await removeStaleSocket(path);
+    const server = this.#newServer();
+    await once(server.listen({ path }), 'listening');
+    this.#servers.push(server);
+  }
+
   /** Returns the port. */
   async #bindAll(name: string, asked: number): Promise<number> {
     let port = asked;
@@ -98,17 +125,7 @@ export class SharedPort {
     // As at etcd, 0.0.0.0 takes both families. IPv6 gets a socket of its own, so that IPv4 clients keep their usual addresses.
     for (const host of name === '0.0.0.0' ? [...named, '::'] : named) {
       const isImplied = !named.has(host);
-      // A client of HTTP/1.1 may end its side after the request, and still wait for the answer.
-      const server = createServer({ allowHalfOpen: true, noDelay: true, keepAlive: true });
-      server.on('connection', (socket) => {
-        if (this.#protocols.admits?.(socket) === false) {
-          socket.destroy();
-          return;
-        }
-        const [oldest] = this.#silent;
-        if (this.#silent.size >= this.#limits.silentMax) oldest?.destroy();
-        this.#hear(socket, this.#protocols);
-      });
+      const server = this.#newServer();
       try {
         await once(server.listen({ host, port, ipv6Only: isImplied }), 'listening');
         port = (server.address() as AddressInfo).port;

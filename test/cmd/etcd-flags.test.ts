@@ -2,6 +2,7 @@ import { execFile, execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
+import { get } from 'node:http';
 import { join } from 'node:path';
 import { connect } from 'node:tls';
 import { promisify } from 'node:util';
@@ -110,6 +111,8 @@ t.test("etcd's syntax and special values are read as etcd reads them", async (t)
       '--auto-compaction-retention 10000 --auth-token-ttl 99999999',
       { historyAge: 365 * 86_400_000, authTokenTtl: 365 * 86_400_000 },
     ],
+    ['--max-txn-ops 0 --max-request-bytes 0', { maxTxnOps: undefined, maxRequestBytes: undefined }],
+    [`--name etcd@${'a'.repeat(69)}`, { id: `etcd@${'a'.repeat(69)}` }],
     ['--log-level panic', { logLevel: 'fatal' }],
     ['--advertise-client-urls http://0.0.0.0:1', { advertiseClientUrls: undefined }],
     ['--listen-peer-urls http://0.0.0.0:2', { peerListen: '0.0.0.0:2', advertise: 'localhost:2' }],
@@ -203,6 +206,7 @@ t.test(
     for (const [line, message] of [
       [`--data-dir ${ofEtcd}`, /holds the data of etcd/],
       ['--listen-client-urls https://a:1,http://b:1', /all addresses have TLS, or none/],
+      ['--listen-client-urls https://a:1,unix://b', /all addresses have TLS, or none/],
       ['--force-new-cluster --client-crl-file f', /recover.*\n.*no such check/],
       ['--cipher-suites TLS_RSA_WITH_AES_128_CBC_SHA', /name one of TLS_ECDHE/],
       ['--auto-compaction-mode size', /periodic or revision/],
@@ -267,6 +271,42 @@ t.test('a server has several client URLs, a plain port for monitors, and TLS 1.2
   server.group = ['--initial-cluster-state=existing'];
   await lab.launch();
   t.equal((await lab.client().get('a'))?.version, 1);
+});
+
+t.test('a server serves a Unix socket, also after a kill', async (t) => {
+  const lab = await Lab.plan({ count: 1 });
+  t.teardown(() => lab.stop());
+  const server = lab.named('s1');
+  const socketPath = join(lab.dir, 'etcd.sock');
+  server.flags = [`--listen-client-urls=unix://${socketPath},http://${server.grpc}`];
+  for (const start of ['first', 'second']) {
+    await lab.launch();
+    const [response] = await once(get({ socketPath, path: '/version', agent: false }), 'response');
+    t.equal(response.resume().statusCode, 200, start);
+    await lab.kill('s1');
+  }
+});
+
+t.test('without the gateway, HTTP serves no data', async (t) => {
+  const lab = await Lab.found({ count: 1, flags: ['--enable-grpc-gateway=false'] });
+  t.teardown(() => lab.stop());
+  await lab.client().put('a', '1');
+  const statusOf = async (path: string, init?: RequestInit): Promise<number> =>
+    (await fetch(`http://${lab.named('s1').grpc}/${path}`, init)).status;
+  for (const path of ['health', 'metrics', 'version']) t.equal(await statusOf(path), 200, path);
+  t.equal(await statusOf('v1/keys/a'), 404);
+  t.equal(await statusOf('v3/kv/range', { method: 'POST', body: '{"key":"YQ=="}' }), 404);
+});
+
+t.test('clients get no newer TLS than --tls-max-version', async (t) => {
+  const lab = await Lab.found({ count: 1, isSecure: true, flags: ['--tls-max-version=TLS1.2'] });
+  t.teardown(() => lab.stop());
+  await lab.client().put('a', '1');
+  const ca = readFileSync(filesOf(lab, 'app').ca);
+  const socket = connect({ ...addressOf(lab.named('s1').grpc), ca });
+  await once(socket, 'secureConnect');
+  t.equal(socket.getProtocol(), 'TLSv1.2');
+  socket.destroy();
 });
 
 t.test('writes go on within a quota if a number of revisions is kept', async (t) => {

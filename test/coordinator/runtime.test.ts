@@ -194,7 +194,7 @@ t.test('a node that no request could name is told why it is not taken in', async
   hear('__proto__', { join: true });
   hear('n2', { join: true, address: 'n2:65536' });
   t.match(notices, [
-    /not admitted: id: 1 to 64 letters/,
+    /not admitted: id: 1 to 253 letters/,
     /not admitted: id: .* not __proto__/,
     /not admitted: address: host:port is wanted, not "n2:65536"/,
   ]);

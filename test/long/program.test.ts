@@ -34,7 +34,7 @@ t.test('usage errors say what is meant and end with 2', async (t) => {
   for (const id of ['nπ', '__proto__', 'n 1', '']) {
     const named = await run(['node', '--id', id, '--listen', 'h:1']);
     t.equal(named.code, 2, id);
-    t.match(named.stderr, /'--id <id>'.* wanted: 1 to 64 letters, digits/, id);
+    t.match(named.stderr, /'--id <id>'.* wanted: 1 to 253 letters, digits/, id);
   }
   const at = ['--data-dir', '/dev/null/none', '--coordinators', 'h:1'];
   for (const listen of ['0.0.0.0:0', '[::]:0']) {

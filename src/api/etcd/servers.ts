@@ -1,4 +1,4 @@
-import { isWildcard } from '../../base/address.js';
+import { isWildcard, socketFileOf } from '../../base/address.js';
 import type { Member, View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { DescribeResponse } from '../../gen/keychaindb/v1/server.js';
 import { isServing, nodesOf } from '../../model/view.js';
@@ -73,6 +73,7 @@ export interface ClientAddress {
 
 /** The client URL of a server. If it listens on all addresses, the host is the one that its peers dial. */
 export function defaultClientUrl({ listen, peer, hasTls }: ClientAddress): string {
+  if (socketFileOf(listen) !== undefined) return listen;
   const port = listen.slice(listen.lastIndexOf(':'));
   const address = isWildcard(listen) ? peer.slice(0, peer.lastIndexOf(':')) + port : listen;
   return `${hasTls ? 'https' : 'http'}://${address}`;

@@ -56,7 +56,8 @@ const peerUrl =
   };
 
 function clientUrls(value: string): Verdict {
-  if (/http:\/\//i.test(value) && /https:\/\//i.test(value))
+  if (/unixs:\/\//i.test(value)) return { refused: 'a Unix socket has no TLS: use unix://' };
+  if (/(http|unix):\/\//i.test(value) && /https:\/\//i.test(value))
     return {
       refused: 'all addresses have TLS, or none; --listen-metrics-urls gives probes a plain port',
     };
@@ -91,6 +92,10 @@ function tokens(value: string): Verdict {
   const ttl = /(?:^|,)ttl=([^,]+)/.exec(value)?.[1];
   if (ttl !== undefined) return atMostAYear('--auth-token-ttl', ttl, 's');
   return { ignored: 'tokens are always signed; --auth-token-ttl sets their time' };
+}
+
+function gatewayOff(value: string): Verdict {
+  return switchIn(value) === false ? ['--no-http-api'] : { refused: 'it is true or false' };
 }
 
 /** The first pattern that matches gives the rule. */
@@ -129,8 +134,7 @@ const rules: readonly (readonly [names: RegExp, rule: Rule])[] = [
     /crl-file$|^client-cert-allowed-/,
     refused('no such check exists: use users, or change --trusted-ca-file'),
   ],
-  [/^tls-max-version$/, unless('TLS1.3', refused('TLS 1.3 cannot be turned off'))],
-  [/^enable-grpc-gateway$/, unless(true, refused('the API over HTTP cannot be turned off'))],
+  [/^enable-grpc-gateway$/, unless(true, gatewayOff)],
   // The start script of Bitnami's image enables auth with it.
   [/^root-password(-file)?$/, refused('enable users with `keychaindb auth apply`')],
 
@@ -163,8 +167,13 @@ const rules: readonly (readonly [names: RegExp, rule: Rule])[] = [
 
 const atMost =
   (most: number) =>
-  (value: string, flag: string): Verdict | undefined =>
-    Number(value) > most ? { changed: `${flag}=${most}`, because: 'that is the limit' } : undefined;
+  (value: string, flag: string): Verdict | undefined => {
+    if (isZero(value))
+      return { ignored: '0 would refuse every such request, so the default holds' };
+    return Number(value) > most
+      ? { changed: `${flag}=${most}`, because: 'that is the limit' }
+      : undefined;
+  };
 
 /** Values that etcd takes for the flags that we have, too. Undefined: the value means the same here. */
 const specialValues: Readonly<
@@ -205,7 +214,7 @@ export function ruleFor(name: string): Rule | undefined {
 export function isSharedFlag(name: string): boolean {
   return (
     name in specialValues ||
-    /^(peer-)?((cert|key|trusted-ca)-file|client-cert-auth)$|^(cipher-suites|cors|data-dir|host-whitelist|listen-metrics-urls|peer-cert-allowed-cn|tls-min-version)$/.test(
+    /^(peer-)?((cert|key|trusted-ca)-file|client-cert-auth)$|^(cipher-suites|cors|data-dir|host-whitelist|listen-metrics-urls|peer-cert-allowed-cn|tls-m(in|ax)-version)$/.test(
       name,
     )
   );

@@ -1,6 +1,13 @@
 import type { EventEmitter } from 'node:events';
 import { type Command, InvalidArgumentError, type Option } from 'commander';
-import { hostPort, hostPorts, initialCluster, switchValue } from './parsers.js';
+import {
+  clientAddress,
+  clientAddresses,
+  hostPort,
+  hostPorts,
+  initialCluster,
+  switchValue,
+} from './parsers.js';
 
 /*
  * What Commander lacks, added to every command. Commander turns a switch on whenever its variable exists, and does not know
@@ -87,7 +94,13 @@ function parseSwitch(command: Command, name: string, text: string): boolean {
   }
 }
 
-const addressParsers: readonly unknown[] = [hostPort, hostPorts, initialCluster];
+const addressParsers: readonly unknown[] = [
+  hostPort,
+  hostPorts,
+  clientAddress,
+  clientAddresses,
+  initialCluster,
+];
 
 /** Keeps `https` of `HttpsFlags` true, whether the address comes from a flag, a variable or the configuration file. */
 function recordHttps(command: Command, option: Option): void {

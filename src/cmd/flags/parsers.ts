@@ -1,5 +1,5 @@
 import { InvalidArgumentError } from 'commander';
-import { endpointOf, isWildcard } from '../../base/address.js';
+import { endpointOf, isWildcard, socketFileOf } from '../../base/address.js';
 import { isZoneName, zoneNames } from '../../base/limits.js';
 import { durationIn, switchIn } from '../../base/typed-values.js';
 import { parseZonedTime, zoneAbbreviationIn } from '../../base/zoned-time.js';
@@ -91,9 +91,19 @@ export function hostPort(text: string): string {
   throw new InvalidArgumentError('HOST:PORT is wanted, or http://HOST:PORT or https://HOST:PORT.');
 }
 
+/** Reads an address at which clients are served: HOST:PORT, or unix://PATH. */
+export function clientAddress(text: string): string {
+  return socketFileOf(text) === undefined ? hostPort(text) : text;
+}
+
+export function clientAddresses(text: string): readonly string[] {
+  return addressList(text).map(clientAddress);
+}
+
 /** Reads URLs that clients can dial. */
 export function clientUrls(text: string): readonly string[] {
   const urls = list(text).map((url) => {
+    if (socketFileOf(url) !== undefined) return url;
     const scheme = /^https?:\/\//i.exec(url)?.[0].toLowerCase();
     return scheme === undefined || isWildcard(hostPort(url)) ? '' : scheme + hostPort(url);
   });

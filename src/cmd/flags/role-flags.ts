@@ -16,6 +16,8 @@ import { logLevels } from '../../telemetry/log-levels.js';
 import { archiveFlags, foundingFlags } from './archive-flags.js';
 import { type FlagsOf, under } from './command.js';
 import {
+  clientAddress,
+  clientAddresses,
   clientUrls,
   collector,
   duration,
@@ -258,10 +260,22 @@ const ownFlags = {
   },
 } as const;
 
+/** Replaces the row of `ownFlags` for a process that serves clients. */
+const clientListenFlags = {
+  '--listen <host:port>': {
+    help: 'Serve gRPC and HTTP at this address, or at the socket unix://PATH.',
+    parse: clientAddress,
+    required: true,
+  },
+} as const;
+
 export const extraListenFlags = {
   '--extra-listen <host:port,…>': {
     help: 'Serve clients at these addresses, too.',
-    parse: hostPorts,
+    parse: clientAddresses,
+  },
+  '--no-http-api': {
+    help: 'Serve only gRPC, health checks and metrics to clients: no JSON API, no gateway of etcd, and no console.',
   },
   '--listen-metrics-urls <url,…>': {
     help: 'Serve only health checks and metrics at these addresses. They use TLS only if they begin with https://.',
@@ -304,6 +318,7 @@ const raftFlags = {
 /** The flags of a server are those of its roles, with two addresses: one for clients, one for the other servers. */
 export const serverFlags = {
   ...ownFlags,
+  ...clientListenFlags,
   '--peer-listen <host:port>': {
     help: 'Listen for the other servers at this address.',
     parse: hostPort,
@@ -401,6 +416,7 @@ export const nodeFlags = {
 
 export const proxyFlags = {
   ...ownFlags,
+  ...clientListenFlags,
   ...extraListenFlags,
   ...pageFlags,
   ...workersFlags,

@@ -1,6 +1,7 @@
 import { BlockList, isIP } from 'node:net';
+import type { SecureVersion } from 'node:tls';
 import { InvalidArgumentError } from 'commander';
-import { addressOf } from '../../base/address.js';
+import { addressOf, socketFileOf } from '../../base/address.js';
 import { KeychainError } from '../../base/errors.js';
 import type { CertificateFiles } from '../../net/tls/certificates.js';
 import type { ClientAuth } from '../../rpc/client-auth.js';
@@ -35,6 +36,10 @@ export const tlsFlags = {
   },
   '--tls-min-version <version>': {
     help: 'Refuse older versions of TLS. The default is TLS1.2 for clients, and TLS1.3 between processes.',
+    choices: ['TLS1.2', 'TLS1.3'],
+  },
+  '--tls-max-version <version>': {
+    help: 'Offer no newer version of TLS to clients. This does not apply between processes.',
     choices: ['TLS1.2', 'TLS1.3'],
   },
   '--cipher-suites <name,…>': {
@@ -74,6 +79,14 @@ function cipherSuites(text: string): string {
 /** Undefined: those of Node, which an explicit `--tls-min-version TLS1.2` allows for old clients. */
 export function ciphersOf({ cipherSuites: named, tlsMinVersion }: TlsFlags): string | undefined {
   return named || (tlsMinVersion === undefined ? [...modernCiphers.values()].join(':') : undefined);
+}
+
+/** For clients. Throws BAD_REQUEST if no version is left. */
+export function maxVersionOf({ tlsMinVersion, tlsMaxVersion }: TlsFlags): SecureVersion {
+  if (tlsMaxVersion !== 'TLS1.2') return 'TLSv1.3';
+  if (tlsMinVersion !== 'TLS1.3') return 'TLSv1.2';
+  const message = '--tls-max-version is below --tls-min-version: change one of them';
+  throw new KeychainError('BAD_REQUEST', message, { flag: '--tls-max-version' });
 }
 
 /** The files for clients, and for the other processes; undefined: no TLS there. */
@@ -158,7 +171,7 @@ export function checkOpenAddress(
     ...(files.processes === undefined ? Object.entries(addresses.processes) : []),
   ];
   for (const [flag, address] of open) {
-    if (isLoopback(addressOf(address).host)) continue;
+    if (socketFileOf(address) !== undefined || isLoopback(addressOf(address).host)) continue;
     const message = `everybody who reaches ${address} (${flag}) may read, change and delete all data: use TLS with --trusted-ca-file (docs/security.md), listen on 127.0.0.1, or accept it with --insecure`;
     throw new KeychainError('BAD_REQUEST', message, { flag });
   }

@@ -11,16 +11,16 @@ const metricsFlag = '--listen-metrics-urls';
  * @param listen `isPlain`: without the TLS of the clients
  */
 export async function listenForClients(
-  endpoint: Endpoint,
-  { extraListen = [], listenMetricsUrls = [], https = [] }: ExtraListenFlags,
+  whole: Endpoint,
+  { extraListen = [], listenMetricsUrls = [], https = [], httpApi }: ExtraListenFlags,
   listen: (endpoint: Endpoint, isPlain?: boolean) => Promise<Listener>,
 ): Promise<Listener> {
+  const routes = whole.http?.routes.filter(({ isHealth, isPublic }) => isHealth || isPublic) ?? [];
+  const endpoint = httpApi === false ? { ...whole, http: { routes } } : whole;
   const main = await listen(endpoint);
   const all = [main];
   for (const address of extraListen)
     all.push(await listen({ ...endpoint, address, flag: '--extra-listen' }));
-  const routes =
-    endpoint.http?.routes.filter(({ isHealth, path }) => isHealth || path === '/metrics') ?? [];
   const monitors = {
     ...endpoint,
     flag: metricsFlag,

@@ -1,7 +1,7 @@
 import { createSocket } from 'node:dgram';
 import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
-import { addressOf, isWildcard } from '../../base/address.js';
+import { addressOf, isWildcard, socketFileOf } from '../../base/address.js';
 import { type Clock, pause } from '../../base/clock.js';
 import { RareNotice } from '../../base/rare-notice.js';
 
@@ -23,7 +23,7 @@ export interface AddressWait {
 /** Resolves when this machine has the address. Any other trouble is left to the listener, which reports it. */
 export async function untilOwnAddress(wait: AddressWait): Promise<void> {
   const { address, flag, clock, warn, check = checkHost } = wait;
-  if (isWildcard(address)) return;
+  if (isWildcard(address) || socketFileOf(address) !== undefined) return;
   const { host } = addressOf(address);
   const notice = new RareNotice(warn);
   for (;;) {

@@ -7,7 +7,13 @@ import { SecureConnector } from '../../net/tls/secure-connector.js';
 import { Access } from '../../rpc/access.js';
 import { anyServer, uriOf } from '../../rpc/identity.js';
 import type { ProcessTelemetry } from '../../server/host.js';
-import { ciphersOf, clientAuthOf, type TlsFlags, tlsFilesOf } from '../flags/tls-flags.js';
+import {
+  ciphersOf,
+  clientAuthOf,
+  maxVersionOf,
+  type TlsFlags,
+  tlsFilesOf,
+} from '../flags/tls-flags.js';
 
 /** Milliseconds between two looks at the files of certificates. */
 const lookMs = 2_000;
@@ -72,6 +78,7 @@ export function startTls(
   return {
     clients: forClients && {
       ...{ certificates: forClients, ciphers, acceptsPlain },
+      maxVersion: maxVersionOf(flags),
       access: new Access({ isForProcesses: false, clientAuth, asksChain: true, audit }),
     },
     processes: forProcesses && {

@@ -32,10 +32,10 @@ export function wrongMember(id: string, address: string): KeychainError | undefi
 
 /** Describes valid ids of processes; '' if this one is valid. Ids travel in headers, and in names of metrics. */
 export function wrongId(id: string): string {
-  const isWellFormed = id !== '' && id.length <= idBytesMax && !/[^\w.-]/.test(id);
+  const isWellFormed = id !== '' && id.length <= idBytesMax && !/[^\w.@-]/.test(id);
   // Messages contain maps with ids as keys, and these can't hold this key.
   if (isWellFormed && id !== '__proto__') return '';
-  return `1 to ${idBytesMax} letters, digits, dots, dashes and underscores, and not __proto__`;
+  return `1 to ${idBytesMax} letters, digits, dots, dashes, underscores and @, and not __proto__`;
 }
 
 function isAddress(address: string): boolean {

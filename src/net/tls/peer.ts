@@ -12,7 +12,9 @@ export function peerOf(socket: Socket, serverNames: readonly string[] = []): Pee
 }
 
 function readPeer(socket: Socket, serverNames: readonly string[]): Peer {
-  const address = `${socket.remoteAddress}:${socket.remotePort}`;
+  // A Unix socket has no remote address.
+  const { remoteAddress = 'unix', remotePort = 0 } = socket;
+  const address = `${remoteAddress}:${remotePort}`;
   if (!(socket instanceof TLSSocket)) return { address, hasTls: false };
   const certificate = socket.getPeerCertificate();
   // Node gives an empty object if there is none.
