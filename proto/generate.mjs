@@ -20,6 +20,7 @@ const rewrites = [
   [/writer\.uint32\((\d+)\)\.fork\(\)/g, 'writer.fork($1)'],
   [/writer\.uint32\((\d+)\)\.(\w+)\(/g, 'writer.$2($1, '],
   [/(const Header: MessageFns<Header> = )(\{[\s\S]*?\n\});/, '$1cachedCodec<Header>($2);'],
+  [/\b(message\.\w+\.push\()/g, 'reader.countItem(); $1'],
   [/\nfunction longToNumber[\s\S]*?\n}\n/, ''],
 ];
 const unmatched = new Set(rewrites);

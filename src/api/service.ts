@@ -68,7 +68,8 @@ function batchDecoder<Batch>(
   return (bytes) => {
     try {
       return type.decode(bytes);
-    } catch {
+    } catch (thrown) {
+      if (thrown instanceof KeychainError) throw thrown;
       const batch = type.decode(new BatchReader(bytes));
       for (const { id } of requestsOf(batch)) wholeOf(id, 'id');
       return batch;

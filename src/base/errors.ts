@@ -174,3 +174,8 @@ export function isDamage(error: unknown): boolean {
 export function leaveDamage(error: unknown): undefined {
   if (!isDamage(error)) throw error;
 }
+
+export function tooManyItems(limit: number): KeychainError {
+  const message = `the request has more than ${limit} items, which is the limit at this server's memory: send fewer at once`;
+  return new KeychainError('REQUEST_TOO_LARGE', message, { limit: String(limit) });
+}

@@ -2,8 +2,9 @@ import type { Static, TSchema } from '@sinclair/typebox';
 import { type TypeCheck, TypeCompiler } from '@sinclair/typebox/compiler';
 import { type ValueError, ValueErrorType } from '@sinclair/typebox/errors';
 import { printParseErrorCode, visit } from 'jsonc-parser';
-import { KeychainError } from './errors.js';
-import { forEachName, isDeeperThan, parseExactly } from './json-text.js';
+import { KeychainError, tooManyItems } from './errors.js';
+import { forEachName, hasMoreValuesThan, isDeeperThan, parseExactly } from './json-text.js';
+import { requestItemsMax } from './memory-bounds.js';
 import { nearestName } from './nearest-name.js';
 
 /*
@@ -45,6 +46,11 @@ export function parseJson(text: string, wording: Wording = {}): unknown {
   }
   throwFirstFault(text, wording);
   throw refusal([], why, wording);
+}
+
+/** Call this before a server parses a client's JSON. Throws REQUEST_TOO_LARGE. */
+export function checkItems(text: string): void {
+  if (hasMoreValuesThan(requestItemsMax, text)) throw tooManyItems(requestItemsMax);
 }
 
 /** NaN if the value has a lone surrogate. */

@@ -40,6 +40,35 @@ export function isDeeperThan(depthMax: number, text: string): boolean {
   return depth > depthMax;
 }
 
+/** Has the text more brackets and commas than this? Each stands for a value. The text need not be valid. */
+export function hasMoreValuesThan(valuesMax: number, text: string): boolean {
+  if (text.length <= valuesMax) return false;
+  let values = 0;
+  for (let at = 0; at < text.length && values <= valuesMax; at += 1) {
+    const letter = text[at];
+    if (letter === '"') at = (endOfString(text, at) || text.length) - 1;
+    else if (letter === '[' || letter === '{' || letter === ',') values += 1;
+  }
+  return values > valuesMax;
+}
+
+/** Cuts a text behind each outermost object, with or without a line break between them. The text need not be valid. */
+export function objectsIn(text: string): readonly string[] {
+  const objects: string[] = [];
+  let depth = 0;
+  let start = 0;
+  for (let at = 0; at < text.length; at += 1) {
+    const letter = text[at];
+    if (letter === '"') at = (endOfString(text, at) || text.length) - 1;
+    else if (letter === '{') depth += 1;
+    else if (letter === '}' && --depth === 0) {
+      objects.push(text.slice(start, at + 1));
+      start = at + 1;
+    }
+  }
+  return [...objects, text.slice(start)].map((each) => each.trim()).filter((each) => each !== '');
+}
+
 /** The offset behind the closing quote of a string; 0 if it has none. */
 export function endOfString(text: string, start: number): number {
   let at = start;

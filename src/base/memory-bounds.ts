@@ -100,3 +100,9 @@ export function boundsFor(limitBytes: number) {
 }
 
 export const memoryBounds = boundsFor(memoryLimitBytes());
+
+/**
+ * Items of all lists in a client's request, and values in its JSON. Two bytes can stand for an item that takes 200 when it is decoded, so
+ * the size of a request does not bound its memory.
+ */
+export const requestItemsMax = Math.min(1 << 20, Math.floor(memoryLimitBytes() / 2_048));

@@ -1,8 +1,28 @@
 import { BinaryReader } from '@bufbuild/protobuf/wire';
 import { asBuffer, partOf } from './bytes.js';
+import { tooManyItems } from './errors.js';
 
 /** Up to this length V8 joins strings by copying them, and that is faster than a call into Node. */
 const shortTextMax = 12;
+
+/** Items of lists that the present message may have, and has so far. 0: any number. Decoding is synchronous. */
+let itemsMax = 0;
+let items = 0;
+
+/** Runs a generated decoder. Throws REQUEST_TOO_LARGE as soon as the lists of the message have more items than the limit. */
+export function decodeWithin<Message>(
+  limit: number,
+  decode: (bytes: Buffer) => Message,
+  bytes: Buffer,
+): Message {
+  itemsMax = limit;
+  items = 0;
+  try {
+    return decode(bytes);
+  } finally {
+    itemsMax = 0;
+  }
+}
 
 /**
  * Reads Protobuf for the generated code (proto/generate.mjs). One call reads a value, and a uint64 becomes a number without a BigInt in
@@ -19,6 +39,11 @@ export class MessageReader {
   constructor(bytes: Uint8Array) {
     this.buf = bytes;
     this.len = bytes.length;
+  }
+
+  /** Called before each item of a list. */
+  countItem(): void {
+    if (itemsMax > 0 && ++items > itemsMax) throw tooManyItems(itemsMax);
   }
 
   uint32(): number {

@@ -1,5 +1,7 @@
 import { toHex } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
+import { requestItemsMax } from '../base/memory-bounds.js';
+import { decodeWithin } from '../base/message-reader.js';
 import type { Random } from '../base/random.js';
 import { plain } from '../base/terminal-text.js';
 import { type Access, notItself } from './access.js';
@@ -52,7 +54,8 @@ export class Guard {
 
   constructor(options: GuardOptions) {
     this.options = options;
-    this.#methods = new Map(options.methods.map((method) => [method.definition.path, method]));
+    const methods = options.operators ? options.methods.map(withItemsLimited) : options.methods;
+    this.#methods = new Map(methods.map((method) => [method.definition.path, method]));
   }
 
   find(path: string): Method | undefined {
@@ -148,6 +151,13 @@ export class Guard {
       ? undefined
       : otherCluster(named, cluster());
   }
+}
+
+function withItemsLimited(method: Method): Method {
+  const { definition } = method;
+  const requestDeserialize = (bytes: Buffer): unknown =>
+    decodeWithin(requestItemsMax, definition.requestDeserialize, bytes);
+  return { ...method, definition: { ...definition, requestDeserialize } };
 }
 
 export function shuttingDown(): KeychainError {

@@ -2,7 +2,7 @@ import { unescape as percentDecode } from 'node:querystring';
 import type { Static, TObject, TSchema } from '@sinclair/typebox';
 import type { Clock } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
-import { checked, parseJson } from '../../base/json-input.js';
+import { checked, checkItems, parseJson } from '../../base/json-input.js';
 import { switchIn } from '../../base/typed-values.js';
 import type { OperationResult } from '../../gen/keychaindb/v1/kv.js';
 import type { RequestId } from '../../gen/keychaindb/v1/log.js';
@@ -103,6 +103,7 @@ export function route<Query extends TObject, Body extends TSchema>(
     return readJsonBody(call, context.limits).then((bytes) => {
       // Clients may still send `{}` or `null`.
       const text = textOf(bytes, 'body');
+      checkItems(text);
       const body = text.trim() === '' ? {} : (parseJson(text, ofBody) ?? {});
       // A GET would ignore `revision` in its body, and read another state than was meant.
       if (method === 'GET' && Object.keys(body).length > 0) throw bodyOfGet();
@@ -173,6 +174,7 @@ export class ApiRequest<Query extends TObject = TObject, Body extends TSchema = 
   bodyIn(bytes: Uint8Array): Static<Body> {
     const schema = this.#bodySchema;
     const text = textOf(bytes, 'body', ': send a key of other bytes as keyBase64');
+    checkItems(text);
     const holdsValue = schema.$id === Value.$id || schema.$id === Put.$id;
     return checked(schema, parseJson(text, holdsValue ? ofValue : ofBody), ofBody);
   }

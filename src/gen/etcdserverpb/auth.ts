@@ -762,7 +762,7 @@ export const AuthUserGetResponse: MessageFns<AuthUserGetResponse> = {
               break;
             }
 
-            message.roles.push(reader.string());
+            reader.countItem(); message.roles.push(reader.string());
             continue;
           }
         }
@@ -854,7 +854,7 @@ export const AuthUserListResponse: MessageFns<AuthUserListResponse> = {
               break;
             }
 
-            message.users.push(reader.string());
+            reader.countItem(); message.users.push(reader.string());
             continue;
           }
         }
@@ -1461,7 +1461,7 @@ export const AuthRoleGetResponse: MessageFns<AuthRoleGetResponse> = {
               break;
             }
 
-            message.perm.push(Permission.decode(reader, reader.uint32()));
+            reader.countItem(); message.perm.push(Permission.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -1553,7 +1553,7 @@ export const AuthRoleListResponse: MessageFns<AuthRoleListResponse> = {
               break;
             }
 
-            message.roles.push(reader.string());
+            reader.countItem(); message.roles.push(reader.string());
             continue;
           }
         }

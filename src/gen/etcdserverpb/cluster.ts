@@ -133,7 +133,7 @@ export const Member: MessageFns<Member> = {
               break;
             }
 
-            message.peerURLs.push(reader.string());
+            reader.countItem(); message.peerURLs.push(reader.string());
             continue;
           }
           case 4: {
@@ -141,7 +141,7 @@ export const Member: MessageFns<Member> = {
               break;
             }
 
-            message.clientURLs.push(reader.string());
+            reader.countItem(); message.clientURLs.push(reader.string());
             continue;
           }
           case 5: {
@@ -252,7 +252,7 @@ export const MemberListResponse: MessageFns<MemberListResponse> = {
               break;
             }
 
-            message.members.push(Member.decode(reader, reader.uint32()));
+            reader.countItem(); message.members.push(Member.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -355,7 +355,7 @@ export const MemberRemoveResponse: MessageFns<MemberRemoveResponse> = {
               break;
             }
 
-            message.members.push(Member.decode(reader, reader.uint32()));
+            reader.countItem(); message.members.push(Member.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -404,7 +404,7 @@ export const MemberAddRequest: MessageFns<MemberAddRequest> = {
               break;
             }
 
-            message.peerURLs.push(reader.string());
+            reader.countItem(); message.peerURLs.push(reader.string());
             continue;
           }
           case 2: {
@@ -480,7 +480,7 @@ export const MemberAddResponse: MessageFns<MemberAddResponse> = {
               break;
             }
 
-            message.members.push(Member.decode(reader, reader.uint32()));
+            reader.countItem(); message.members.push(Member.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -537,7 +537,7 @@ export const MemberUpdateRequest: MessageFns<MemberUpdateRequest> = {
               break;
             }
 
-            message.peerURLs.push(reader.string());
+            reader.countItem(); message.peerURLs.push(reader.string());
             continue;
           }
         }
@@ -594,7 +594,7 @@ export const MemberUpdateResponse: MessageFns<MemberUpdateResponse> = {
               break;
             }
 
-            message.members.push(Member.decode(reader, reader.uint32()));
+            reader.countItem(); message.members.push(Member.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -697,7 +697,7 @@ export const MemberPromoteResponse: MessageFns<MemberPromoteResponse> = {
               break;
             }
 
-            message.members.push(Member.decode(reader, reader.uint32()));
+            reader.countItem(); message.members.push(Member.decode(reader, reader.uint32()));
             continue;
           }
         }

@@ -415,7 +415,7 @@ export const RangeResponse: MessageFns<RangeResponse> = {
               break;
             }
 
-            message.kvs.push(KeyValue.decode(reader, reader.uint32()));
+            reader.countItem(); message.kvs.push(KeyValue.decode(reader, reader.uint32()));
             continue;
           }
           case 3: {
@@ -778,7 +778,7 @@ export const DeleteRangeResponse: MessageFns<DeleteRangeResponse> = {
               break;
             }
 
-            message.prevKvs.push(KeyValue.decode(reader, reader.uint32()));
+            reader.countItem(); message.prevKvs.push(KeyValue.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -1134,7 +1134,7 @@ export const TxnRequest: MessageFns<TxnRequest> = {
               break;
             }
 
-            message.compare.push(Compare.decode(reader, reader.uint32()));
+            reader.countItem(); message.compare.push(Compare.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -1142,7 +1142,7 @@ export const TxnRequest: MessageFns<TxnRequest> = {
               break;
             }
 
-            message.success.push(RequestOp.decode(reader, reader.uint32()));
+            reader.countItem(); message.success.push(RequestOp.decode(reader, reader.uint32()));
             continue;
           }
           case 3: {
@@ -1150,7 +1150,7 @@ export const TxnRequest: MessageFns<TxnRequest> = {
               break;
             }
 
-            message.failure.push(RequestOp.decode(reader, reader.uint32()));
+            reader.countItem(); message.failure.push(RequestOp.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -1218,7 +1218,7 @@ export const TxnResponse: MessageFns<TxnResponse> = {
               break;
             }
 
-            message.responses.push(ResponseOp.decode(reader, reader.uint32()));
+            reader.countItem(); message.responses.push(ResponseOp.decode(reader, reader.uint32()));
             continue;
           }
         }

@@ -549,7 +549,7 @@ export const LeaseTimeToLiveResponse: MessageFns<LeaseTimeToLiveResponse> = {
               break;
             }
 
-            message.keys.push(reader.bytes());
+            reader.countItem(); message.keys.push(reader.bytes());
             continue;
           }
         }
@@ -687,7 +687,7 @@ export const LeaseLeasesResponse: MessageFns<LeaseLeasesResponse> = {
               break;
             }
 
-            message.leases.push(LeaseStatus.decode(reader, reader.uint32()));
+            reader.countItem(); message.leases.push(LeaseStatus.decode(reader, reader.uint32()));
             continue;
           }
         }

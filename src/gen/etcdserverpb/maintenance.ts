@@ -300,7 +300,7 @@ export const AlarmResponse: MessageFns<AlarmResponse> = {
               break;
             }
 
-            message.alarms.push(AlarmMember.decode(reader, reader.uint32()));
+            reader.countItem(); message.alarms.push(AlarmMember.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -487,7 +487,7 @@ export const StatusResponse: MessageFns<StatusResponse> = {
               break;
             }
 
-            message.errors.push(reader.string());
+            reader.countItem(); message.errors.push(reader.string());
             continue;
           }
           case 9: {

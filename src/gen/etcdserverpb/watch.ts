@@ -239,7 +239,7 @@ export const WatchCreateRequest: MessageFns<WatchCreateRequest> = {
           }
           case 5: {
             if (tag === 40) {
-              message.filters.push(reader.int32() as any);
+              reader.countItem(); message.filters.push(reader.int32() as any);
 
               continue;
             }
@@ -247,7 +247,7 @@ export const WatchCreateRequest: MessageFns<WatchCreateRequest> = {
             if (tag === 42) {
               const end2 = reader.uint32() + reader.pos;
               while (reader.pos < end2) {
-                message.filters.push(reader.int32() as any);
+                reader.countItem(); message.filters.push(reader.int32() as any);
               }
 
               continue;
@@ -489,7 +489,7 @@ export const WatchResponse: MessageFns<WatchResponse> = {
               break;
             }
 
-            message.events.push(Event.decode(reader, reader.uint32()));
+            reader.countItem(); message.events.push(Event.decode(reader, reader.uint32()));
             continue;
           }
         }

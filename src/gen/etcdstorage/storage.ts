@@ -135,7 +135,7 @@ export const User: MessageFns<User> = {
               break;
             }
 
-            message.roles.push(reader.string());
+            reader.countItem(); message.roles.push(reader.string());
             continue;
           }
         }
@@ -192,7 +192,7 @@ export const Role: MessageFns<Role> = {
               break;
             }
 
-            message.permissions.push(Permission.decode(reader, reader.uint32()));
+            reader.countItem(); message.permissions.push(Permission.decode(reader, reader.uint32()));
             continue;
           }
         }

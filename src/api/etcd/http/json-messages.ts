@@ -14,8 +14,8 @@ import { status } from '@grpc/grpc-js';
 import { assert } from '../../../base/assert.js';
 import { noBytes, toBase64 } from '../../../base/bytes.js';
 import { KeychainError } from '../../../base/errors.js';
-import { parseJson } from '../../../base/json-input.js';
-import { parseExactly } from '../../../base/json-text.js';
+import { checkItems, parseJson } from '../../../base/json-input.js';
+import { objectsIn, parseExactly } from '../../../base/json-text.js';
 import { descriptors } from '../../../gen/etcdserverpb/descriptors.js';
 import { EtcdError } from '../errors.js';
 
@@ -41,16 +41,31 @@ function withLongNumbersQuoted(json: string): string {
 
 /** The request of a method, encoded. Fields that no message has are ignored. */
 export function encodeRequest(path: string, json: string): Uint8Array {
-  const { input } = methodAt(path);
+  return checking(json, () => encoded(path, json));
+}
+
+/** The requests of a stream that follow each other in a text. */
+export function encodeRequests(path: string, json: string): readonly Uint8Array[] {
+  return checking(json, () => objectsIn(json).map((each) => encoded(path, each)));
+}
+
+/** Every fault of the text is INVALID_ARGUMENT, with our own words for it. */
+function checking<Encoded>(json: string, encode: () => Encoded): Encoded {
   try {
-    // Errors name their place in the text as it was sent.
-    const parsed = parseJson(json || '{}');
-    const quoted = withLongNumbersQuoted(json);
-    const value = (quoted === json ? parsed : parseExactly(quoted)) as JsonValue;
-    return toBinary(input, fromJson(input, value, { ignoreUnknownFields: true }));
+    checkItems(json);
+    return encode();
   } catch (thrown) {
     throw new EtcdError(status.INVALID_ARGUMENT, KeychainError.from(thrown).message);
   }
+}
+
+function encoded(path: string, json: string): Uint8Array {
+  const { input } = methodAt(path);
+  // Errors name their place in the text as it was sent.
+  const parsed = parseJson(json || '{}');
+  const quoted = withLongNumbersQuoted(json);
+  const value = (quoted === json ? parsed : parseExactly(quoted)) as JsonValue;
+  return toBinary(input, fromJson(input, value, { ignoreUnknownFields: true }));
 }
 
 /** The response of a method as JSON. */
@@ -145,12 +160,15 @@ async function* fieldsInParts(
   yield `${closing()}}`;
 }
 
+/** A run becomes JSON at once, in several times its size. V8 frees short texts much sooner than long ones. */
+const runBytesMax = 32 << 10;
+
 /** The whole fields with one number at the start of a part. If the first one is not whole: its head, and the bytes of its content. */
 function runAt(part: Uint8Array): { number: number; end: number; nestedBytes: number } {
   const reader = new BinaryReader(part);
   const [number] = new BinaryReader(part).tag();
   let end = 0;
-  while (end < part.length) {
+  while (end < Math.min(part.length, runBytesMax)) {
     const [next, wireType] = reader.tag();
     if (next !== number) break;
     if (wireType === WireType.LengthDelimited) {

@@ -381,7 +381,7 @@ export const ListValue: MessageFns<ListValue> & ListValueWrapperFns = {
               break;
             }
 
-            message.values.push(Value.unwrap(Value.decode(reader, reader.uint32())));
+            reader.countItem(); message.values.push(Value.unwrap(Value.decode(reader, reader.uint32())));
             continue;
           }
         }

@@ -242,7 +242,7 @@ export const ListTimelinesResponse: MessageFns<ListTimelinesResponse> = {
               break;
             }
 
-            message.timelines.push(TimelineSummary.decode(reader, reader.uint32()));
+            reader.countItem(); message.timelines.push(TimelineSummary.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -441,7 +441,7 @@ export const TimelineSummary: MessageFns<TimelineSummary> = {
               break;
             }
 
-            message.spans.push(ArchivePeriod.decode(reader, reader.uint32()));
+            reader.countItem(); message.spans.push(ArchivePeriod.decode(reader, reader.uint32()));
             continue;
           }
           case 4: {
@@ -449,7 +449,7 @@ export const TimelineSummary: MessageFns<TimelineSummary> = {
               break;
             }
 
-            message.gaps.push(ArchivePeriod.decode(reader, reader.uint32()));
+            reader.countItem(); message.gaps.push(ArchivePeriod.decode(reader, reader.uint32()));
             continue;
           }
           case 5: {
@@ -457,7 +457,7 @@ export const TimelineSummary: MessageFns<TimelineSummary> = {
               break;
             }
 
-            message.snapshots.push(ArchivePoint.decode(reader, reader.uint32()));
+            reader.countItem(); message.snapshots.push(ArchivePoint.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -628,7 +628,7 @@ export const TimelineMarker: MessageFns<TimelineMarker> = {
               break;
             }
 
-            message.seen.push(reader.string());
+            reader.countItem(); message.seen.push(reader.string());
             continue;
           }
           case 3: {
@@ -676,7 +676,7 @@ export const TimelineMarker: MessageFns<TimelineMarker> = {
               break;
             }
 
-            message.damaged.push(reader.string());
+            reader.countItem(); message.damaged.push(reader.string());
             continue;
           }
           case 9: {

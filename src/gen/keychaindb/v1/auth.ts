@@ -290,7 +290,7 @@ export const AuthState: MessageFns<AuthState> = {
               break;
             }
 
-            message.users.push(User.decode(reader, reader.uint32()));
+            reader.countItem(); message.users.push(User.decode(reader, reader.uint32()));
             continue;
           }
           case 5: {
@@ -298,7 +298,7 @@ export const AuthState: MessageFns<AuthState> = {
               break;
             }
 
-            message.roles.push(Role.decode(reader, reader.uint32()));
+            reader.countItem(); message.roles.push(Role.decode(reader, reader.uint32()));
             continue;
           }
           case 6: {
@@ -382,7 +382,7 @@ export const EarlierChanges: MessageFns<EarlierChanges> = {
               break;
             }
 
-            message.spans.push(ChangedSpan.decode(reader, reader.uint32()));
+            reader.countItem(); message.spans.push(ChangedSpan.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -676,7 +676,7 @@ export const User: MessageFns<User> = {
               break;
             }
 
-            message.roles.push(reader.string());
+            reader.countItem(); message.roles.push(reader.string());
             continue;
           }
         }
@@ -733,7 +733,7 @@ export const Role: MessageFns<Role> = {
               break;
             }
 
-            message.permissions.push(Permission.decode(reader, reader.uint32()));
+            reader.countItem(); message.permissions.push(Permission.decode(reader, reader.uint32()));
             continue;
           }
         }

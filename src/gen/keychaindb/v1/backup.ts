@@ -264,7 +264,7 @@ export const SavedKeys: MessageFns<SavedKeys> = {
               break;
             }
 
-            message.put.push(RangeEntry.decode(reader, reader.uint32()));
+            reader.countItem(); message.put.push(RangeEntry.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -272,7 +272,7 @@ export const SavedKeys: MessageFns<SavedKeys> = {
               break;
             }
 
-            message.deleted.push(reader.bytes());
+            reader.countItem(); message.deleted.push(reader.bytes());
             continue;
           }
         }
@@ -321,7 +321,7 @@ export const SavedOthers: MessageFns<SavedOthers> = {
               break;
             }
 
-            message.leases.push(SavedLease.decode(reader, reader.uint32()));
+            reader.countItem(); message.leases.push(SavedLease.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -555,7 +555,7 @@ export const ArchiveSegment: MessageFns<ArchiveSegment> = {
               break;
             }
 
-            message.blocks.push(reader.bytes());
+            reader.countItem(); message.blocks.push(reader.bytes());
             continue;
           }
         }

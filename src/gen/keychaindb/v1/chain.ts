@@ -713,7 +713,7 @@ export const FollowHello: MessageFns<FollowHello> = {
               break;
             }
 
-            message.ends.push(EntryId.decode(reader, reader.uint32()));
+            reader.countItem(); message.ends.push(EntryId.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -925,7 +925,7 @@ export const FollowDown: MessageFns<FollowDown> = {
               break;
             }
 
-            message.items.push(CatchUp.decode(reader, reader.uint32()));
+            reader.countItem(); message.items.push(CatchUp.decode(reader, reader.uint32()));
             continue;
           }
           case 7: {
@@ -1278,7 +1278,7 @@ export const TokensUsed: MessageFns<TokensUsed> = {
               break;
             }
 
-            message.uses.push(TokenUse.decode(reader, reader.uint32()));
+            reader.countItem(); message.uses.push(TokenUse.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -1839,7 +1839,7 @@ export const Disputed: MessageFns<Disputed> = {
               break;
             }
 
-            message.voters.push(reader.string());
+            reader.countItem(); message.voters.push(reader.string());
             continue;
           }
           case 5: {
@@ -1847,7 +1847,7 @@ export const Disputed: MessageFns<Disputed> = {
               break;
             }
 
-            message.allies.push(reader.string());
+            reader.countItem(); message.allies.push(reader.string());
             continue;
           }
           case 6: {
@@ -1855,7 +1855,7 @@ export const Disputed: MessageFns<Disputed> = {
               break;
             }
 
-            message.rivals.push(reader.string());
+            reader.countItem(); message.rivals.push(reader.string());
             continue;
           }
           case 7: {

@@ -1490,7 +1490,7 @@ export const View: MessageFns<View> = {
               break;
             }
 
-            message.members.push(Member.decode(reader, reader.uint32()));
+            reader.countItem(); message.members.push(Member.decode(reader, reader.uint32()));
             continue;
           }
           case 6: {
@@ -1498,7 +1498,7 @@ export const View: MessageFns<View> = {
               break;
             }
 
-            message.others.push(Member.decode(reader, reader.uint32()));
+            reader.countItem(); message.others.push(Member.decode(reader, reader.uint32()));
             continue;
           }
           case 7: {
@@ -1735,7 +1735,7 @@ export const Zones: MessageFns<Zones> = {
               break;
             }
 
-            message.names.push(reader.string());
+            reader.countItem(); message.names.push(reader.string());
             continue;
           }
           case 2: {
@@ -1743,7 +1743,7 @@ export const Zones: MessageFns<Zones> = {
               break;
             }
 
-            message.outsideIds.push(reader.string());
+            reader.countItem(); message.outsideIds.push(reader.string());
             continue;
           }
         }
@@ -1789,7 +1789,7 @@ export const EtcdMembers: MessageFns<EtcdMembers> = {
               break;
             }
 
-            message.members.push(EtcdMember.decode(reader, reader.uint32()));
+            reader.countItem(); message.members.push(EtcdMember.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -1920,7 +1920,7 @@ export const EligibleStores: MessageFns<EligibleStores> = {
               break;
             }
 
-            message.stores.push(EligibleStore.decode(reader, reader.uint32()));
+            reader.countItem(); message.stores.push(EligibleStore.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -2042,7 +2042,7 @@ export const Predecessors: MessageFns<Predecessors> = {
               break;
             }
 
-            message.clusterIds.push(reader.bytes());
+            reader.countItem(); message.clusterIds.push(reader.bytes());
             continue;
           }
           case 2: {
@@ -2050,7 +2050,7 @@ export const Predecessors: MessageFns<Predecessors> = {
               break;
             }
 
-            message.recoveries.push(PastRecovery.decode(reader, reader.uint32()));
+            reader.countItem(); message.recoveries.push(PastRecovery.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -2568,7 +2568,7 @@ export const ReorderChainRequest: MessageFns<ReorderChainRequest> = {
               break;
             }
 
-            message.ids.push(reader.string());
+            reader.countItem(); message.ids.push(reader.string());
             continue;
           }
           case 2: {
@@ -2671,7 +2671,7 @@ export const RecoverChainRequest: MessageFns<RecoverChainRequest> = {
               break;
             }
 
-            message.lostIds.push(reader.string());
+            reader.countItem(); message.lostIds.push(reader.string());
             continue;
           }
           case 3: {
@@ -3039,7 +3039,7 @@ export const SetChainZonesRequest: MessageFns<SetChainZonesRequest> = {
               break;
             }
 
-            message.zones.push(reader.string());
+            reader.countItem(); message.zones.push(reader.string());
             continue;
           }
           case 2: {
@@ -3760,7 +3760,7 @@ export const ChainStatusResponse: MessageFns<ChainStatusResponse> = {
               break;
             }
 
-            message.nodes.push(NodeStatus.decode(reader, reader.uint32()));
+            reader.countItem(); message.nodes.push(NodeStatus.decode(reader, reader.uint32()));
             continue;
           }
           case 3: {
@@ -3768,7 +3768,7 @@ export const ChainStatusResponse: MessageFns<ChainStatusResponse> = {
               break;
             }
 
-            message.refused.push(RefusedProcess.decode(reader, reader.uint32()));
+            reader.countItem(); message.refused.push(RefusedProcess.decode(reader, reader.uint32()));
             continue;
           }
           case 4: {
@@ -3776,7 +3776,7 @@ export const ChainStatusResponse: MessageFns<ChainStatusResponse> = {
               break;
             }
 
-            message.strangers.push(Stranger.decode(reader, reader.uint32()));
+            reader.countItem(); message.strangers.push(Stranger.decode(reader, reader.uint32()));
             continue;
           }
           case 11: {
@@ -3784,7 +3784,7 @@ export const ChainStatusResponse: MessageFns<ChainStatusResponse> = {
               break;
             }
 
-            message.evictions.push(Eviction.decode(reader, reader.uint32()));
+            reader.countItem(); message.evictions.push(Eviction.decode(reader, reader.uint32()));
             continue;
           }
           case 12: {
@@ -3838,7 +3838,7 @@ export const StoredCoordinators: MessageFns<StoredCoordinators> = {
               break;
             }
 
-            message.addresses.push(reader.string());
+            reader.countItem(); message.addresses.push(reader.string());
             continue;
           }
         }
@@ -4307,7 +4307,7 @@ export const NodeStatus: MessageFns<NodeStatus> = {
               break;
             }
 
-            message.silentPeers.push(reader.string());
+            reader.countItem(); message.silentPeers.push(reader.string());
             continue;
           }
           case 12: {
@@ -4879,7 +4879,7 @@ export const NodeVitals: MessageFns<NodeVitals> = {
               break;
             }
 
-            message.roundTrips.push(RoundTrip.decode(reader, reader.uint32()));
+            reader.countItem(); message.roundTrips.push(RoundTrip.decode(reader, reader.uint32()));
             continue;
           }
           case 8: {
@@ -5109,7 +5109,7 @@ export const NearLimits: MessageFns<NearLimits> = {
               break;
             }
 
-            message.limits.push(NearLimit.decode(reader, reader.uint32()));
+            reader.countItem(); message.limits.push(NearLimit.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -5251,7 +5251,7 @@ export const ServerLife: MessageFns<ServerLife> = {
               break;
             }
 
-            message.copies.push(QuarantineStatus.decode(reader, reader.uint32()));
+            reader.countItem(); message.copies.push(QuarantineStatus.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -5259,7 +5259,7 @@ export const ServerLife: MessageFns<ServerLife> = {
               break;
             }
 
-            message.rivals.push(Stranger.decode(reader, reader.uint32()));
+            reader.countItem(); message.rivals.push(Stranger.decode(reader, reader.uint32()));
             continue;
           }
           case 3: {
@@ -5425,7 +5425,7 @@ export const LinkReports: MessageFns<LinkReports> = {
               break;
             }
 
-            message.peers.push(LinkReport.decode(reader, reader.uint32()));
+            reader.countItem(); message.peers.push(LinkReport.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -5988,7 +5988,7 @@ export const ClusterStatusResponse: MessageFns<ClusterStatusResponse> = {
               break;
             }
 
-            message.coordinators.push(CoordinatorStatus.decode(reader, reader.uint32()));
+            reader.countItem(); message.coordinators.push(CoordinatorStatus.decode(reader, reader.uint32()));
             continue;
           }
           case 15: {
@@ -5996,7 +5996,7 @@ export const ClusterStatusResponse: MessageFns<ClusterStatusResponse> = {
               break;
             }
 
-            message.heard.push(reader.string());
+            reader.countItem(); message.heard.push(reader.string());
             continue;
           }
           case 6: {
@@ -6309,7 +6309,7 @@ export const CoordinatorStatus: MessageFns<CoordinatorStatus> = {
               break;
             }
 
-            message.neverJoined.push(reader.string());
+            reader.countItem(); message.neverJoined.push(reader.string());
             continue;
           }
         }
@@ -6724,7 +6724,7 @@ export const NodeHeartbeat: MessageFns<NodeHeartbeat> = {
               break;
             }
 
-            message.silentPeers.push(reader.string());
+            reader.countItem(); message.silentPeers.push(reader.string());
             continue;
           }
           case 14: {
@@ -7119,7 +7119,7 @@ export const CoordinatorPush: MessageFns<CoordinatorPush> = {
               break;
             }
 
-            message.coordinators.push(reader.string());
+            reader.countItem(); message.coordinators.push(reader.string());
             continue;
           }
           case 20: {
@@ -7538,7 +7538,7 @@ export const AddFounders: MessageFns<AddFounders> = {
               break;
             }
 
-            message.founders.push(Founder.decode(reader, reader.uint32()));
+            reader.countItem(); message.founders.push(Founder.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -8508,7 +8508,7 @@ export const StoreHealth: MessageFns<StoreHealth> = {
               break;
             }
 
-            message.disputes.push(DisputeStatus.decode(reader, reader.uint32()));
+            reader.countItem(); message.disputes.push(DisputeStatus.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -8579,7 +8579,7 @@ export const DisputeStatus: MessageFns<DisputeStatus> = {
               break;
             }
 
-            message.allies.push(reader.string());
+            reader.countItem(); message.allies.push(reader.string());
             continue;
           }
           case 4: {
@@ -8587,7 +8587,7 @@ export const DisputeStatus: MessageFns<DisputeStatus> = {
               break;
             }
 
-            message.rivals.push(reader.string());
+            reader.countItem(); message.rivals.push(reader.string());
             continue;
           }
         }

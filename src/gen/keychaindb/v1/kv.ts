@@ -1600,7 +1600,7 @@ export const RangeResponse: MessageFns<RangeResponse> = {
               break;
             }
 
-            message.entries.push(RangeEntry.decode(reader, reader.uint32()));
+            reader.countItem(); message.entries.push(RangeEntry.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -2191,7 +2191,7 @@ export const HistoryResponse: MessageFns<HistoryResponse> = {
               break;
             }
 
-            message.versions.push(KeyVersion.decode(reader, reader.uint32()));
+            reader.countItem(); message.versions.push(KeyVersion.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -2674,7 +2674,7 @@ export const TxnRequest: MessageFns<TxnRequest> = {
               break;
             }
 
-            message.compare.push(Compare.decode(reader, reader.uint32()));
+            reader.countItem(); message.compare.push(Compare.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -2682,7 +2682,7 @@ export const TxnRequest: MessageFns<TxnRequest> = {
               break;
             }
 
-            message.success.push(TxnOperation.decode(reader, reader.uint32()));
+            reader.countItem(); message.success.push(TxnOperation.decode(reader, reader.uint32()));
             continue;
           }
           case 3: {
@@ -2690,7 +2690,7 @@ export const TxnRequest: MessageFns<TxnRequest> = {
               break;
             }
 
-            message.failure.push(TxnOperation.decode(reader, reader.uint32()));
+            reader.countItem(); message.failure.push(TxnOperation.decode(reader, reader.uint32()));
             continue;
           }
           case 4: {
@@ -3517,7 +3517,7 @@ export const TxnNested: MessageFns<TxnNested> = {
               break;
             }
 
-            message.compare.push(Compare.decode(reader, reader.uint32()));
+            reader.countItem(); message.compare.push(Compare.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -3525,7 +3525,7 @@ export const TxnNested: MessageFns<TxnNested> = {
               break;
             }
 
-            message.success.push(TxnOperation.decode(reader, reader.uint32()));
+            reader.countItem(); message.success.push(TxnOperation.decode(reader, reader.uint32()));
             continue;
           }
           case 3: {
@@ -3533,7 +3533,7 @@ export const TxnNested: MessageFns<TxnNested> = {
               break;
             }
 
-            message.failure.push(TxnOperation.decode(reader, reader.uint32()));
+            reader.countItem(); message.failure.push(TxnOperation.decode(reader, reader.uint32()));
             continue;
           }
           case 4: {
@@ -3612,7 +3612,7 @@ export const TxnResponse: MessageFns<TxnResponse> = {
               break;
             }
 
-            message.results.push(TxnResult.decode(reader, reader.uint32()));
+            reader.countItem(); message.results.push(TxnResult.decode(reader, reader.uint32()));
             continue;
           }
           case 15: {
@@ -3770,7 +3770,7 @@ export const TxnEntries: MessageFns<TxnEntries> = {
               break;
             }
 
-            message.entries.push(RangeEntry.decode(reader, reader.uint32()));
+            reader.countItem(); message.entries.push(RangeEntry.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -3835,7 +3835,7 @@ export const TxnNestedResult: MessageFns<TxnNestedResult> = {
               break;
             }
 
-            message.results.push(TxnResult.decode(reader, reader.uint32()));
+            reader.countItem(); message.results.push(TxnResult.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -3985,12 +3985,12 @@ export const WatchRequest: MessageFns<WatchRequest> = {
               break;
             }
 
-            message.start.push(WatchStart.decode(reader, reader.uint32()));
+            reader.countItem(); message.start.push(WatchStart.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
             if (tag === 16) {
-              message.cancel.push(reader.uint64Number());
+              reader.countItem(); message.cancel.push(reader.uint64Number());
 
               continue;
             }
@@ -3998,7 +3998,7 @@ export const WatchRequest: MessageFns<WatchRequest> = {
             if (tag === 18) {
               const end2 = reader.uint32() + reader.pos;
               while (reader.pos < end2) {
-                message.cancel.push(reader.uint64Number());
+                reader.countItem(); message.cancel.push(reader.uint64Number());
               }
 
               continue;
@@ -4008,7 +4008,7 @@ export const WatchRequest: MessageFns<WatchRequest> = {
           }
           case 3: {
             if (tag === 24) {
-              message.progress.push(reader.uint64Number());
+              reader.countItem(); message.progress.push(reader.uint64Number());
 
               continue;
             }
@@ -4016,7 +4016,7 @@ export const WatchRequest: MessageFns<WatchRequest> = {
             if (tag === 26) {
               const end2 = reader.uint32() + reader.pos;
               while (reader.pos < end2) {
-                message.progress.push(reader.uint64Number());
+                reader.countItem(); message.progress.push(reader.uint64Number());
               }
 
               continue;
@@ -4260,7 +4260,7 @@ export const WatchResponse: MessageFns<WatchResponse> = {
         switch (tag >>> 3) {
           case 1: {
             if (tag === 8) {
-              message.ids.push(reader.uint64Number());
+              reader.countItem(); message.ids.push(reader.uint64Number());
 
               continue;
             }
@@ -4268,7 +4268,7 @@ export const WatchResponse: MessageFns<WatchResponse> = {
             if (tag === 10) {
               const end2 = reader.uint32() + reader.pos;
               while (reader.pos < end2) {
-                message.ids.push(reader.uint64Number());
+                reader.countItem(); message.ids.push(reader.uint64Number());
               }
 
               continue;
@@ -4281,7 +4281,7 @@ export const WatchResponse: MessageFns<WatchResponse> = {
               break;
             }
 
-            message.changes.push(KeyChange.decode(reader, reader.uint32()));
+            reader.countItem(); message.changes.push(KeyChange.decode(reader, reader.uint32()));
             continue;
           }
           case 3: {
@@ -5102,7 +5102,7 @@ export const GetLeaseResponse: MessageFns<GetLeaseResponse> = {
               break;
             }
 
-            message.keys.push(reader.bytes());
+            reader.countItem(); message.keys.push(reader.bytes());
             continue;
           }
           case 15: {
@@ -5194,7 +5194,7 @@ export const ListLeasesResponse: MessageFns<ListLeasesResponse> = {
               break;
             }
 
-            message.leases.push(LeaseStatus.decode(reader, reader.uint32()));
+            reader.countItem(); message.leases.push(LeaseStatus.decode(reader, reader.uint32()));
             continue;
           }
           case 15: {
@@ -5616,7 +5616,7 @@ export const GetAuthResponse: MessageFns<GetAuthResponse> = {
               break;
             }
 
-            message.users.push(UserStatus.decode(reader, reader.uint32()));
+            reader.countItem(); message.users.push(UserStatus.decode(reader, reader.uint32()));
             continue;
           }
           case 6: {
@@ -5624,7 +5624,7 @@ export const GetAuthResponse: MessageFns<GetAuthResponse> = {
               break;
             }
 
-            message.roles.push(Role.decode(reader, reader.uint32()));
+            reader.countItem(); message.roles.push(Role.decode(reader, reader.uint32()));
             continue;
           }
           case 7: {
@@ -5724,7 +5724,7 @@ export const SavedState: MessageFns<SavedState> = {
               break;
             }
 
-            message.leases.push(LeaseStatus.decode(reader, reader.uint32()));
+            reader.countItem(); message.leases.push(LeaseStatus.decode(reader, reader.uint32()));
             continue;
           }
           case 3: {
@@ -5792,7 +5792,7 @@ export const UserStatus: MessageFns<UserStatus> = {
               break;
             }
 
-            message.roles.push(reader.string());
+            reader.countItem(); message.roles.push(reader.string());
             continue;
           }
           case 3: {
@@ -6149,7 +6149,7 @@ export const ReplayRequest: MessageFns<ReplayRequest> = {
               break;
             }
 
-            message.ranges.push(Keys.decode(reader, reader.uint32()));
+            reader.countItem(); message.ranges.push(Keys.decode(reader, reader.uint32()));
             continue;
           }
           case 3: {
@@ -6157,7 +6157,7 @@ export const ReplayRequest: MessageFns<ReplayRequest> = {
               break;
             }
 
-            message.deletions.push(TxnDelete.decode(reader, reader.uint32()));
+            reader.countItem(); message.deletions.push(TxnDelete.decode(reader, reader.uint32()));
             continue;
           }
           case 4: {
@@ -6165,7 +6165,7 @@ export const ReplayRequest: MessageFns<ReplayRequest> = {
               break;
             }
 
-            message.puts.push(TxnPut.decode(reader, reader.uint32()));
+            reader.countItem(); message.puts.push(TxnPut.decode(reader, reader.uint32()));
             continue;
           }
           case 14: {
@@ -7354,12 +7354,12 @@ export const SessionRequest: MessageFns<SessionRequest> = {
               break;
             }
 
-            message.operations.push(Operation.decode(reader, reader.uint32()));
+            reader.countItem(); message.operations.push(Operation.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
             if (tag === 16) {
-              message.cancelled.push(reader.uint64Number());
+              reader.countItem(); message.cancelled.push(reader.uint64Number());
 
               continue;
             }
@@ -7367,7 +7367,7 @@ export const SessionRequest: MessageFns<SessionRequest> = {
             if (tag === 18) {
               const end2 = reader.uint32() + reader.pos;
               while (reader.pos < end2) {
-                message.cancelled.push(reader.uint64Number());
+                reader.countItem(); message.cancelled.push(reader.uint64Number());
               }
 
               continue;
@@ -7421,7 +7421,7 @@ export const SessionResponse: MessageFns<SessionResponse> = {
               break;
             }
 
-            message.results.push(OperationResult.decode(reader, reader.uint32()));
+            reader.countItem(); message.results.push(OperationResult.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {

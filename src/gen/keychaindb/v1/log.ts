@@ -846,7 +846,7 @@ export const RaftGroup: MessageFns<RaftGroup> = {
               break;
             }
 
-            message.members.push(GroupMember.decode(reader, reader.uint32()));
+            reader.countItem(); message.members.push(GroupMember.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -854,7 +854,7 @@ export const RaftGroup: MessageFns<RaftGroup> = {
               break;
             }
 
-            message.removed.push(reader.string());
+            reader.countItem(); message.removed.push(reader.string());
             continue;
           }
         }
@@ -1080,7 +1080,7 @@ export const Block: MessageFns<Block> = {
               break;
             }
 
-            message.entries.push(Envelope.decode(reader, reader.uint32()));
+            reader.countItem(); message.entries.push(Envelope.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -1304,7 +1304,7 @@ export const TxnRecord: MessageFns<TxnRecord> = {
               break;
             }
 
-            message.changes.push(Change.decode(reader, reader.uint32()));
+            reader.countItem(); message.changes.push(Change.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -1328,7 +1328,7 @@ export const TxnRecord: MessageFns<TxnRecord> = {
               break;
             }
 
-            message.deletedRanges.push(DeletedRange.decode(reader, reader.uint32()));
+            reader.countItem(); message.deletedRanges.push(DeletedRange.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -1827,7 +1827,7 @@ export const LeaseEnded: MessageFns<LeaseEnded> = {
               break;
             }
 
-            message.keys.push(DeleteRecord.decode(reader, reader.uint32()));
+            reader.countItem(); message.keys.push(DeleteRecord.decode(reader, reader.uint32()));
             continue;
           }
           case 4: {
@@ -1881,7 +1881,7 @@ export const LeasesCheckpointed: MessageFns<LeasesCheckpointed> = {
               break;
             }
 
-            message.leases.push(LeaseCheckpoint.decode(reader, reader.uint32()));
+            reader.countItem(); message.leases.push(LeaseCheckpoint.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -1987,7 +1987,7 @@ export const TokensProlonged: MessageFns<TokensProlonged> = {
               break;
             }
 
-            message.tokens.push(ProlongedToken.decode(reader, reader.uint32()));
+            reader.countItem(); message.tokens.push(ProlongedToken.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -1995,7 +1995,7 @@ export const TokensProlonged: MessageFns<TokensProlonged> = {
               break;
             }
 
-            message.expired.push(reader.string());
+            reader.countItem(); message.expired.push(reader.string());
             continue;
           }
         }
@@ -2194,7 +2194,7 @@ export const AuthChanged: MessageFns<AuthChanged> = {
               break;
             }
 
-            message.users.push(User.decode(reader, reader.uint32()));
+            reader.countItem(); message.users.push(User.decode(reader, reader.uint32()));
             continue;
           }
           case 4: {
@@ -2202,7 +2202,7 @@ export const AuthChanged: MessageFns<AuthChanged> = {
               break;
             }
 
-            message.removedUsers.push(reader.string());
+            reader.countItem(); message.removedUsers.push(reader.string());
             continue;
           }
           case 5: {
@@ -2210,7 +2210,7 @@ export const AuthChanged: MessageFns<AuthChanged> = {
               break;
             }
 
-            message.roles.push(Role.decode(reader, reader.uint32()));
+            reader.countItem(); message.roles.push(Role.decode(reader, reader.uint32()));
             continue;
           }
           case 6: {
@@ -2218,7 +2218,7 @@ export const AuthChanged: MessageFns<AuthChanged> = {
               break;
             }
 
-            message.removedRoles.push(reader.string());
+            reader.countItem(); message.removedRoles.push(reader.string());
             continue;
           }
           case 7: {
@@ -2288,7 +2288,7 @@ export const SessionsExpired: MessageFns<SessionsExpired> = {
               break;
             }
 
-            message.clientIds.push(reader.bytes());
+            reader.countItem(); message.clientIds.push(reader.bytes());
             continue;
           }
         }
@@ -2893,7 +2893,7 @@ export const EpochRanges: MessageFns<EpochRanges> = {
               break;
             }
 
-            message.epochRanges.push(EpochRange.decode(reader, reader.uint32()));
+            reader.countItem(); message.epochRanges.push(EpochRange.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -3194,7 +3194,7 @@ export const HopRecord: MessageFns<HopRecord> = {
           }
           case 16: {
             if (tag === 129) {
-              message.arrivals.push(reader.double());
+              reader.countItem(); message.arrivals.push(reader.double());
 
               continue;
             }
@@ -3202,7 +3202,7 @@ export const HopRecord: MessageFns<HopRecord> = {
             if (tag === 130) {
               const end2 = reader.uint32() + reader.pos;
               while (reader.pos < end2) {
-                message.arrivals.push(reader.double());
+                reader.countItem(); message.arrivals.push(reader.double());
               }
 
               continue;
@@ -3343,7 +3343,7 @@ export const SnapshotBase: MessageFns<SnapshotBase> = {
               break;
             }
 
-            message.epochRanges.push(EpochRange.decode(reader, reader.uint32()));
+            reader.countItem(); message.epochRanges.push(EpochRange.decode(reader, reader.uint32()));
             continue;
           }
           case 8: {
@@ -3512,7 +3512,7 @@ export const SnapshotChunk: MessageFns<SnapshotChunk> = {
               break;
             }
 
-            message.records.push(SnapshotRecord.decode(reader, reader.uint32()));
+            reader.countItem(); message.records.push(SnapshotRecord.decode(reader, reader.uint32()));
             continue;
           }
           case 5: {

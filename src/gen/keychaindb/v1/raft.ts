@@ -997,7 +997,7 @@ export const AppendRequest: MessageFns<AppendRequest> = {
               break;
             }
 
-            message.blocks.push(reader.bytes());
+            reader.countItem(); message.blocks.push(reader.bytes());
             continue;
           }
           case 3: {

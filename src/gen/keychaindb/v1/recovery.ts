@@ -406,7 +406,7 @@ export const SurvivingCopy: MessageFns<SurvivingCopy> = {
               break;
             }
 
-            message.clientUrls.push(reader.string());
+            reader.countItem(); message.clientUrls.push(reader.string());
             continue;
           }
         }
@@ -564,7 +564,7 @@ export const RecoveryPlan: MessageFns<RecoveryPlan> = {
               break;
             }
 
-            message.rejoining.push(reader.string());
+            reader.countItem(); message.rejoining.push(reader.string());
             continue;
           }
           case 7: {
@@ -572,7 +572,7 @@ export const RecoveryPlan: MessageFns<RecoveryPlan> = {
               break;
             }
 
-            message.lost.push(reader.string());
+            reader.countItem(); message.lost.push(reader.string());
             continue;
           }
         }
@@ -632,7 +632,7 @@ export const Succession: MessageFns<Succession> = {
               break;
             }
 
-            message.addresses.push(reader.string());
+            reader.countItem(); message.addresses.push(reader.string());
             continue;
           }
           case 3: {

@@ -281,7 +281,7 @@ export const RecentChangesResponse: MessageFns<RecentChangesResponse> = {
               break;
             }
 
-            message.views.push(PastView.decode(reader, reader.uint32()));
+            reader.countItem(); message.views.push(PastView.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -289,7 +289,7 @@ export const RecentChangesResponse: MessageFns<RecentChangesResponse> = {
               break;
             }
 
-            message.elections.push(PastElection.decode(reader, reader.uint32()));
+            reader.countItem(); message.elections.push(PastElection.decode(reader, reader.uint32()));
             continue;
           }
           case 3: {
@@ -297,7 +297,7 @@ export const RecentChangesResponse: MessageFns<RecentChangesResponse> = {
               break;
             }
 
-            message.lags.push(PastLag.decode(reader, reader.uint32()));
+            reader.countItem(); message.lags.push(PastLag.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -590,7 +590,7 @@ export const DescribeResponse: MessageFns<DescribeResponse> = {
               break;
             }
 
-            message.clientUrls.push(reader.string());
+            reader.countItem(); message.clientUrls.push(reader.string());
             continue;
           }
           case 2: {

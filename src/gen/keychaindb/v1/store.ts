@@ -141,7 +141,7 @@ export const SplitBlock: MessageFns<SplitBlock> = {
               break;
             }
 
-            message.gaps.push(BlockGap.decode(reader, reader.uint32()));
+            reader.countItem(); message.gaps.push(BlockGap.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -305,7 +305,7 @@ export const SavedIndex: MessageFns<SavedIndex> = {
               break;
             }
 
-            message.rangeDeletions.push(reader.bytes());
+            reader.countItem(); message.rangeDeletions.push(reader.bytes());
             continue;
           }
           case 5: {
@@ -433,7 +433,7 @@ export const StoredFindings: MessageFns<StoredFindings> = {
               break;
             }
 
-            message.damagedParts.push(StoredPart.decode(reader, reader.uint32()));
+            reader.countItem(); message.damagedParts.push(StoredPart.decode(reader, reader.uint32()));
             continue;
           }
           case 3: {
@@ -441,7 +441,7 @@ export const StoredFindings: MessageFns<StoredFindings> = {
               break;
             }
 
-            message.disputes.push(Disputed.decode(reader, reader.uint32()));
+            reader.countItem(); message.disputes.push(Disputed.decode(reader, reader.uint32()));
             continue;
           }
           case 4: {

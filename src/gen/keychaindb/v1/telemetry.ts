@@ -257,7 +257,7 @@ export const GetTraceResponse: MessageFns<GetTraceResponse> = {
               break;
             }
 
-            message.spans.push(Span.decode(reader, reader.uint32()));
+            reader.countItem(); message.spans.push(Span.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -265,7 +265,7 @@ export const GetTraceResponse: MessageFns<GetTraceResponse> = {
               break;
             }
 
-            message.silent.push(reader.string());
+            reader.countItem(); message.silent.push(reader.string());
             continue;
           }
         }
@@ -441,7 +441,7 @@ export const Span: MessageFns<Span> = {
               break;
             }
 
-            message.links.push(SpanLink.decode(reader, reader.uint32()));
+            reader.countItem(); message.links.push(SpanLink.decode(reader, reader.uint32()));
             continue;
           }
           case 12: {
@@ -712,7 +712,7 @@ export const GetLoadResponse: MessageFns<GetLoadResponse> = {
               break;
             }
 
-            message.processes.push(ProcessLoad.decode(reader, reader.uint32()));
+            reader.countItem(); message.processes.push(ProcessLoad.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -720,7 +720,7 @@ export const GetLoadResponse: MessageFns<GetLoadResponse> = {
               break;
             }
 
-            message.silent.push(SilentProcess.decode(reader, reader.uint32()));
+            reader.countItem(); message.silent.push(SilentProcess.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -848,7 +848,7 @@ export const ProcessLoad: MessageFns<ProcessLoad> = {
               break;
             }
 
-            message.clients.push(ClientLoad.decode(reader, reader.uint32()));
+            reader.countItem(); message.clients.push(ClientLoad.decode(reader, reader.uint32()));
             continue;
           }
           case 4: {
@@ -856,7 +856,7 @@ export const ProcessLoad: MessageFns<ProcessLoad> = {
               break;
             }
 
-            message.prefixes.push(PrefixLoad.decode(reader, reader.uint32()));
+            reader.countItem(); message.prefixes.push(PrefixLoad.decode(reader, reader.uint32()));
             continue;
           }
         }

@@ -373,7 +373,7 @@ export const FileDescriptorResponse: MessageFns<FileDescriptorResponse> = {
               break;
             }
 
-            message.fileDescriptorProto.push(reader.bytes());
+            reader.countItem(); message.fileDescriptorProto.push(reader.bytes());
             continue;
           }
         }
@@ -431,7 +431,7 @@ export const ExtensionNumberResponse: MessageFns<ExtensionNumberResponse> = {
           }
           case 2: {
             if (tag === 16) {
-              message.extensionNumber.push(reader.int32());
+              reader.countItem(); message.extensionNumber.push(reader.int32());
 
               continue;
             }
@@ -439,7 +439,7 @@ export const ExtensionNumberResponse: MessageFns<ExtensionNumberResponse> = {
             if (tag === 18) {
               const end2 = reader.uint32() + reader.pos;
               while (reader.pos < end2) {
-                message.extensionNumber.push(reader.int32());
+                reader.countItem(); message.extensionNumber.push(reader.int32());
               }
 
               continue;
@@ -490,7 +490,7 @@ export const ListServiceResponse: MessageFns<ListServiceResponse> = {
               break;
             }
 
-            message.service.push(ServiceResponse.decode(reader, reader.uint32()));
+            reader.countItem(); message.service.push(ServiceResponse.decode(reader, reader.uint32()));
             continue;
           }
         }
