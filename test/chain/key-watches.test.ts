@@ -1,6 +1,9 @@
+import assert from 'node:assert/strict';
+import * as fc from 'fast-check';
 import t from 'tap';
 import { KeyWatches } from '../../src/chain/watches/key-watches.js';
 import { watchedKeys } from '../../src/model/operations/watch.js';
+import '../support/seed.js';
 
 const bytes = (text: string): Uint8Array => Buffer.from(text, 'latin1');
 
@@ -58,4 +61,29 @@ t.test('a range that has all keys with a prefix is found as a prefix', async (t)
     }),
     { type: 'range', from: 'a/', to: 'a1' },
   );
+});
+
+t.test('ranges come and go, and a key finds the same ones as a scan does', async (t) => {
+  const name = fc.string({ unit: fc.constantFrom('\0', 'a', 'b', '\xff'), maxLength: 3 });
+  const range = fc.record({ from: name, to: fc.option(name, { nil: undefined }) });
+  const step = fc.tuple(range, fc.option(fc.nat(), { freq: 2 }), name);
+  const property = fc.property(fc.array(step, { maxLength: 200, size: 'max' }), (steps) => {
+    const all = steps.map(([keys], id) => ({ id, keys: { ...keys, type: 'range' as const } }));
+    const watches = new KeyWatches<(typeof all)[number]>();
+    const open: typeof all = [];
+    for (const [at, [, closed, key]] of steps.entries()) {
+      for (const watch of all.slice(at, at + 1)) {
+        watches.add(watch);
+        open.push(watch);
+      }
+      if (closed !== null)
+        for (const watch of open.splice(closed % open.length, 1)) watches.delete(watch);
+      const found = watches.of(key).flatMap((same) => [...same]);
+      assert.deepEqual(
+        found.sort((a, b) => a.id - b.id),
+        open.filter(({ keys: { from, to } }) => from <= key && (to === undefined || key < to)),
+      );
+    }
+  });
+  t.doesNotThrow(() => fc.assert(property));
 });

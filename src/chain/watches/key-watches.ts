@@ -1,7 +1,8 @@
-import { isIn } from '../../model/operations/key-range.js';
+import { Interval, IntervalTree } from '@flatten-js/interval-tree';
+import { isIn, type NameRange } from '../../model/operations/key-range.js';
 import type { WatchedKeys } from '../../model/operations/watch.js';
 
-/** Finds the watches of a key. Ranges that are no prefixes are looked at one by one: few clients watch such ranges. */
+/** Finds the watches of a key. */
 export class KeyWatches<Watch extends { readonly keys: WatchedKeys; readonly previous?: boolean }> {
   /** Watches that want previous values. */
   withPrevious = 0;
@@ -9,7 +10,7 @@ export class KeyWatches<Watch extends { readonly keys: WatchedKeys; readonly pre
   readonly #keys = new Map<string, Set<Watch>>();
   /** By the length of the prefix. */
   readonly #prefixes = new Map<number, Map<string, Set<Watch>>>();
-  readonly #ranges = new Map<string, Set<Watch>>();
+  readonly #ranges = new RangeWatches<Watch>();
 
   get all(): ReadonlySet<Watch> {
     return this.#all;
@@ -20,7 +21,7 @@ export class KeyWatches<Watch extends { readonly keys: WatchedKeys; readonly pre
     this.#all.add(watch);
     const { keys } = watch;
     if (keys.type === 'key') addTo(this.#keys, keys.name, watch);
-    else if (keys.type === 'range') addTo(this.#ranges, nameOf(keys), watch);
+    else if (keys.type === 'range') this.#ranges.add(keys, watch);
     else {
       const { prefix } = keys;
       const sameLength = this.#prefixes.get(prefix.length) ?? new Map<string, Set<Watch>>();
@@ -33,7 +34,7 @@ export class KeyWatches<Watch extends { readonly keys: WatchedKeys; readonly pre
     if (this.#all.delete(watch) && watch.previous === true) this.withPrevious -= 1;
     const { keys } = watch;
     if (keys.type === 'key') deleteFrom(this.#keys, keys.name, watch);
-    else if (keys.type === 'range') deleteFrom(this.#ranges, nameOf(keys), watch);
+    else if (keys.type === 'range') this.#ranges.delete(keys, watch);
     else {
       const { prefix } = keys;
       const sameLength = this.#prefixes.get(prefix.length);
@@ -55,16 +56,58 @@ export class KeyWatches<Watch extends { readonly keys: WatchedKeys; readonly pre
       const ofPrefix = length <= name.length ? sameLength.get(name.slice(0, length)) : undefined;
       if (ofPrefix !== undefined) found.push(ofPrefix);
     }
-    for (const ofRange of this.#ranges.values()) {
-      const [first] = ofRange;
-      if (first?.keys.type === 'range' && isIn(first.keys, name)) found.push(ofRange);
-    }
+    this.#ranges.collect(name, found);
     return found;
   }
 }
 
-function nameOf({ from, to }: WatchedKeys & { readonly type: 'range' }): string {
-  return `${from.length} ${from}${to ?? ''}`;
+interface WatchedRange<Watch> {
+  readonly range: NameRange;
+  readonly watches: Set<Watch>;
+}
+
+/** Greater than every name, whose characters are bytes. */
+const openEnd = '\u0100';
+
+/** The watches of ranges that are no prefixes, in an interval tree. */
+class RangeWatches<Watch> {
+  readonly #byName = new Map<string, WatchedRange<Watch>>();
+  readonly #tree = new IntervalTree<WatchedRange<Watch>>();
+
+  add(range: NameRange, watch: Watch): void {
+    let found = this.#byName.get(nameOf(range));
+    if (found === undefined) {
+      found = { range, watches: new Set() };
+      this.#byName.set(nameOf(range), found);
+      this.#tree.insert(intervalOf(range), found);
+    }
+    found.watches.add(watch);
+  }
+
+  delete(range: NameRange, watch: Watch): void {
+    const found = this.#byName.get(nameOf(range));
+    found?.watches.delete(watch);
+    if (found?.watches.size !== 0) return;
+    this.#byName.delete(nameOf(range));
+    this.#tree.remove(intervalOf(range), found);
+  }
+
+  /** Appends the watches of each range that has the key. */
+  collect(name: string, found: ReadonlySet<Watch>[]): void {
+    if (this.#byName.size === 0) return;
+    // The tree includes the end of a range.
+    for (const { range, watches } of this.#tree.search(new Interval(name, name)))
+      if (isIn(range, name)) found.push(watches);
+  }
+}
+
+/** A range may end before it begins, and an interval may not. */
+function intervalOf({ from, to = openEnd }: NameRange): Interval {
+  return new Interval(from, to < from ? from : to);
+}
+
+function nameOf({ from, to = openEnd }: NameRange): string {
+  return `${from.length} ${from}${to}`;
 }
 
 function addTo<Watch>(map: Map<string, Set<Watch>>, name: string, watch: Watch): void {
