@@ -1,4 +1,5 @@
 import t from 'tap';
+import { requestItemsMax } from '../../src/base/memory-bounds.js';
 import { startLab } from '../support/labs.js';
 
 /* Programs without gRPC use etcd's API over HTTP. */
@@ -78,6 +79,20 @@ t.test('a watch goes on after the body of its request', async (t) => {
   }
   const events = [{ kv: { key: btoa('w'), value: btoa('1') } }];
   t.match(lines, [{ result: { created: true } }, { result: { events } }]);
+});
+
+t.test('the requests of a stream need no line break between them', async (t) => {
+  const body = '{"ID":1}{"ID":2,"other":"}{"}\n{\n"ID":3\n}';
+  const response = await fetch(`${base}/v3/lease/keepalive`, { method: 'POST', body });
+  t.same((await response.text()).match(/(?<="ID":")\d/g), ['1', '2', '3']);
+});
+
+t.test('a request with too many items is refused before it is decoded', async (t) => {
+  const body = `[${','.repeat(requestItemsMax)}]`;
+  for (const path of ['/v1/txn', '/v3/kv/txn', '/v3/watch']) {
+    const response = await fetch(`${base}${path}`, { method: 'POST', body });
+    t.match(await response.text(), /more than \d+ items/, path);
+  }
 });
 
 t.test('an error has the text of etcd', async (t) => {

@@ -26,12 +26,17 @@ export function readJsonBody(
   limits: OperationLimits,
   slackBytes = jsonSlackBytes,
 ): Promise<Uint8Array> {
-  const value = Math.ceil((limits.valueBytesMax * 4) / 3);
-  const bytesMax = value + limits.keyBytesMax * jsonBytesPerKeyByte + slackBytes;
+  const bytesMax = jsonBytesMax(limits, slackBytes);
   // The value's exact size is unknown: the body is larger than any body with a valid value.
   return readBody(call, bytesMax, (bytes) =>
     validateValueSize(Math.max(Math.floor((bytes * 3) / 4), limits.valueBytesMax + 1), limits),
   );
+}
+
+/** Bytes of the largest JSON with a valid key and value. */
+export function jsonBytesMax(limits: OperationLimits, slackBytes: number): number {
+  const value = Math.ceil((limits.valueBytesMax * 4) / 3);
+  return value + limits.keyBytesMax * jsonBytesPerKeyByte + slackBytes;
 }
 
 /** A body that is too large is refused after it was read to its end, so that the connection stays usable. */

@@ -12,6 +12,8 @@ export interface HttpMessage extends EventEmitter {
   readonly httpVersion: string;
   readonly headers: IncomingHttpHeaders;
   readonly socket: Socket;
+  /** The router has taken the connection from Node's server, because the request asks for a WebSocket. */
+  readonly upgrade?: boolean;
   readonly complete: boolean;
   readonly readableFlowing: boolean | null;
   /** Slows the client down. Over HTTP/2 the bytes of the open window still come. @param isCrowded as in `RequestMemory` */

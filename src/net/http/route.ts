@@ -18,6 +18,8 @@ export interface Route<Parts = undefined> {
   readonly isHealth?: true;
   /** The answer has no data of users, so programs may ask under any host name. */
   readonly isPublic?: true;
+  /** A GET may ask for a WebSocket. */
+  readonly hasWebSockets?: true;
   /** Throws KeychainError. */
   run(parts: Parts, request: HttpRequest): Promise<HttpReply> | HttpReply | HttpStream;
 }
@@ -82,7 +84,15 @@ export class HttpCall extends Call {
 
   header(name: string): string | undefined {
     const value = this.message.headers[name];
-    return typeof value === 'string' ? value : undefined;
+    if (typeof value === 'string') return value;
+    if (name !== 'authorization' || !this.isWebSocket) return undefined;
+    // A browser can set no header on a WebSocket. As in etcd, it offers the protocols `Bearer` and its token.
+    return /^Bearer, *([^\s,]+)/.exec(this.header('sec-websocket-protocol') ?? '')?.[1];
+  }
+
+  /** A route may continue the call with `acceptWebSocket`. Any other answer closes the connection. */
+  get isWebSocket(): boolean {
+    return this.message.upgrade === true;
   }
 
   override lasts(): void {

@@ -1,4 +1,4 @@
-import { createServer, type Server } from 'node:http';
+import { createServer, type IncomingMessage, type Server, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { pipeline } from 'node:stream/promises';
 import { afterArrivals, type Clock } from '../../base/clock.js';
@@ -51,9 +51,10 @@ export class Router {
     this.#pages = pages && normalizedRules(pages);
     this.#clock = clock;
     const maxHeaderSize = headerBytesMax + 3 * keyBytesMax;
-    this.#server = createServer({ ...timeouts, maxHeaderSize }, (_, response) =>
-      this.#arrived(response),
-    );
+    const shouldUpgradeCallback = (request: IncomingMessage): boolean => this.#mayUpgrade(request);
+    const options = { ...timeouts, maxHeaderSize, shouldUpgradeCallback };
+    this.#server = createServer(options, (_, response) => this.#arrived(response));
+    this.#server.on('upgrade', (request, _, head) => this.#upgraded(request, head));
     this.#server.on('clientError', (error, socket) => refuseMalformed(error, socket, clock));
     // Node looks for slow requests and idle connections from this event on.
     this.#server.emit('listening');
@@ -79,11 +80,35 @@ export class Router {
   /** Ends idle connections, and each of the others with its answer. A connection that takes longer is cut. */
   async close(withinMs: number): Promise<void> {
     this.#isClosing = true;
-    const cancel = this.#clock.after(withinMs, () => this.#server.closeAllConnections());
+    const cancel = this.#clock.after(withinMs, () => {
+      for (const socket of this.#served.keys()) socket.destroy();
+    });
     await new Promise<void>((resolve) => afterArrivals(this.#clock, resolve));
     this.#server.close();
     await this.#served.emptied();
     cancel();
+  }
+
+  /** Any other request with `Upgrade`, such as one for h2c, is served as if it had no such header. */
+  #mayUpgrade({ method, url = '/', headers, socket }: IncomingMessage): boolean {
+    const hasBody = Number(headers['content-length']) > 0 || 'transfer-encoding' in headers;
+    if (method !== 'GET' || hasBody || headers.upgrade?.toLowerCase() !== 'websocket') return false;
+    const [path = ''] = originForm(url).split('?', 1);
+    const isOffered = this.#endpoint.routes.some(
+      (each) => each.hasWebSockets && matches(each, path),
+    );
+    return isOffered && this.#served.get(socket)?.requests.isBusy === false;
+  }
+
+  /** Node makes no response for such a request. With one of our own, it passes the same checks as all others. */
+  #upgraded(request: IncomingMessage, head: Buffer): void {
+    const { socket } = request;
+    socket.on('error', () => socket.destroy()).unshift(head);
+    const response = new ServerResponse(request);
+    response.shouldKeepAlive = false;
+    response.assignSocket(socket);
+    response.on('finish', () => socket.destroySoon());
+    this.#arrived(response);
   }
 
   #arrived(response: HttpResponse): void {
@@ -225,6 +250,10 @@ class Pipeline {
     socket.on('resume', () => {
       if (this.#waiting.length > 0) socket.pause();
     });
+  }
+
+  get isBusy(): boolean {
+    return this.#isBusy;
   }
 
   /** Calls `begin` when it is the request's turn. Call `ended` once for each request that has begun. */

@@ -66,7 +66,7 @@ const ownEnding = /\.(localhost|local|internal|home\.arpa|svc|test)$/;
 
 /** Why a request is refused that a page of another site may have sent. @param isPublic the answer has no data of users */
 export function foreignPage(
-  { headers, method, socket }: HttpMessage,
+  { headers, method, socket, upgrade }: HttpMessage,
   { origins, hosts, own = [] }: PageRules,
   isPublic = false,
 ): KeychainError | undefined {
@@ -75,7 +75,9 @@ export function foreignPage(
     const message = `a web page of ${origin} sent this request: name the origin in --cors if it may`;
     return new KeychainError('FOREIGN_PAGE', message, { flag: '--cors' });
   }
-  const mayBePage = origin !== undefined || (!isPublic && (method === 'GET' || method === 'HEAD'));
+  // Browsers send `Origin` with every WebSocket.
+  const isGet = (method === 'GET' || method === 'HEAD') && upgrade !== true;
+  const mayBePage = origin !== undefined || (!isPublic && isGet);
   // With TLS the browser compares the name with the certificate.
   if (!mayBePage || host === undefined || socket instanceof TLSSocket) return undefined;
   if (isOwnName(nameOf(host)) || isNamed([...hosts, ...own], nameOf(host))) return undefined;
