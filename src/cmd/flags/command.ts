@@ -25,8 +25,8 @@ export interface FlagSpec extends ArgumentSpec {
   readonly required?: true;
   readonly hidden?: true;
   readonly heading?: string;
-  /** The flag that excludes this one, in camel case. */
-  readonly conflicts?: string;
+  /** The flags that exclude this one, in camel case. */
+  readonly conflicts?: string | readonly string[];
   /**
    * False: the flag has no variable KEYCHAINDB_<FLAG>. All commands share one variable for each name, so a flag needs this if it
    * selects or changes the data of one command and its name means something else elsewhere: KEYCHAINDB_ID names a server, not a lease.
@@ -177,7 +177,7 @@ export function optionsOf(flags: FlagTable): readonly Option[] {
     if (spec.variable === undefined) option.env(variableOf(option.name()));
     if (spec.parse !== undefined) option.argParser(spec.parse);
     if (spec.choices !== undefined) option.choices(spec.choices);
-    if (spec.conflicts !== undefined) option.conflicts(spec.conflicts);
+    if (spec.conflicts !== undefined) option.conflicts([spec.conflicts].flat());
     if (spec.required) option.makeOptionMandatory();
     if (spec.heading !== undefined) option.helpGroup(`${spec.heading}:`);
     if (spec.hidden) option.hideHelp();

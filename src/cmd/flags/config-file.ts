@@ -6,6 +6,7 @@ import { isStdin, readStdin } from '../terminal/input.js';
 import { commandAt } from './command.js';
 import type { Setting } from './config-settings.js';
 import { localPath } from './doubtful-input.js';
+import { takesSeveral } from './flag-input.js';
 import { switchValue } from './parsers.js';
 import { refusalOfKey } from './removed-flags.js';
 
@@ -71,8 +72,10 @@ function fileIn(argv: readonly string[]): string | undefined {
   return typeof file === 'string' ? file : undefined;
 }
 
-/** A setting is read as its flag is. The items of a list are joined with commas. */
+/** A setting is read as its flag is. The items of a list are joined with commas, unless the flag can be repeated. */
 function parsed(option: Option, value: Setting): unknown {
+  if (takesSeveral(option) && Array.isArray(value))
+    return value.flatMap((item) => parsed(option, item));
   const { argChoices } = option;
   const text = String(value);
   try {

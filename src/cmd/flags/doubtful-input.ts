@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { isAbsolute } from 'node:path';
 import { type Command, InvalidArgumentError, type Option } from 'commander';
+import { takesSeveral } from './flag-input.js';
 import { isBareNumber, missingUnit } from './parsers.js';
 
 /*
@@ -95,10 +96,10 @@ function pathWarning(path: string): string | undefined {
 /** An alias or a script sets these, and its user overrides them. */
 const overridable = ['config', 'endpoints', 'output', 'timeout', 'user'];
 
-/** Commander would keep the last value: `undo --prefix a --prefix b` would leave half of the damage. */
+/** Commander would keep the last value: `get a --revision 5 --revision 6` would drop one without a word. */
 export function refuseSecondValues(command: Command): void {
   for (const option of command.options) {
-    if (!option.required || option.variadic || overridable.includes(option.name())) continue;
+    if (!option.required || takesSeveral(option) || overridable.includes(option.name())) continue;
     let first: string | undefined;
     command.parent?.hook('preSubcommand', () => {
       first = undefined;

@@ -17,6 +17,7 @@ import {
 export function extendFlags(command: Command): void {
   for (const option of command.options) {
     if (isSwitch(option)) readSwitchVariable(command, option);
+    else if (isListParser(option.parseArg)) addUpValues(command, option, option.parseArg);
     else recordHttps(command, option);
   }
   const parseOptions = command.parseOptions.bind(command);
@@ -26,6 +27,34 @@ export function extendFlags(command: Command): void {
     for (const [option, isOn] of switches) setSwitch(command, option, isOn, 'cli');
     return parsed;
   };
+}
+
+type ListParser = (text: string) => readonly unknown[];
+
+const listParsers = new WeakSet<object>();
+const listOptions = new WeakSet<Option>();
+
+/** Marks the parser of a flag that may be repeated. The flag's value has the items of all its mentions. */
+export function several<Parser extends ListParser>(parse: Parser): Parser {
+  listParsers.add(parse);
+  return parse;
+}
+
+export function takesSeveral(option: Option): boolean {
+  return listOptions.has(option);
+}
+
+function isListParser(parse: object | undefined): parse is ListParser {
+  return parse !== undefined && listParsers.has(parse);
+}
+
+/** The first mention replaces the list of a variable or of the configuration file. */
+function addUpValues(command: Command, option: Option, parse: ListParser): void {
+  listOptions.add(option);
+  option.argParser((text: string, previous: readonly unknown[] | undefined) => {
+    const isTyped = command.getOptionValueSource(option.attributeName()) === 'cli';
+    return [...((isTyped && previous) || []), ...parse(text)];
+  });
 }
 
 function isSwitch(option: Option): boolean {
