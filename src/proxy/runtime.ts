@@ -33,6 +33,7 @@ import {
   memberOf,
   validateOperation,
 } from '../model/operations/lookup.js';
+import { isReadOnly } from '../model/operations/txn.js';
 import { isShort } from '../model/view.js';
 import { callerWaits, senderAt } from '../rpc/call.js';
 import type { Edge } from '../rpc/operations.js';
@@ -45,6 +46,7 @@ import { allViews$, type ViewSources } from './coordinator-views.js';
 import { FairQueue } from './fair-queue.js';
 import { Logins, type Resend } from './login/logins.js';
 import type { NodeLinkOptions } from './node-link.js';
+import { runAsRead } from './read-only-txn.js';
 import { RecentAnswers } from './recent-answers.js';
 import { RoutedLink, throughRelays } from './relay.js';
 import { goesNear, isSameCluster, step } from './routing/core.js';
@@ -246,9 +248,14 @@ class RunningProxy implements ProxyHandle {
     if (result !== undefined) return Promise.resolve(result);
     const run = (asked: Operation): Promise<OperationResult> =>
       this.logins.execute(withoutBadTrace(asked), edge);
-    return typeof edge === 'string'
-      ? run(given)
-      : this.queue.execute(edge.connection.account, given, run);
+    const queued = (asked: Operation): Promise<OperationResult> =>
+      typeof edge === 'string'
+        ? run(asked)
+        : this.queue.execute(edge.connection.account, asked, run);
+    const { operation } = given;
+    return operation?.$case === 'txn' && isReadOnly(operation.value)
+      ? runAsRead(given, operation.value, this.#clock, queued)
+      : queued(given);
   }
 
   executeNow(given: Operation, edge: Edge = 'grpc'): OperationResult | undefined {
