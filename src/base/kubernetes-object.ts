@@ -14,7 +14,7 @@ export interface ObjectLine {
   readonly text?: string;
   /** This is one of several lines of a text, below the field's name. */
   readonly isPart?: boolean;
-  /** What `text` conceals. It serves to see whether two versions differ, and is never shown. */
+  /** What `text` conceals or cuts off. It serves to see whether two versions differ, and is never shown. */
   readonly concealed?: Uint8Array;
 }
 
@@ -99,6 +99,76 @@ function comparedWith(
   });
 }
 
+/** What decides when an object of Kubernetes may be written. */
+export interface ObjectIdentity {
+  readonly kind: string;
+  readonly uid: string;
+  /** The objects without which a controller deletes this one. */
+  readonly owners: readonly { readonly uid: string; readonly name: string }[];
+  /** It has a `deletionTimestamp`. */
+  readonly isTerminating: boolean;
+}
+
+/** The token controller deletes a token's Secret whose ServiceAccount is missing, as if that were its owner. */
+const accountAnnotation = 'kubernetes.io/service-account.';
+
+/** 'unreadable': it is encrypted, or stored as YAML or CBOR. Undefined: the value is no object of Kubernetes. It never throws. */
+export function identityOf(value: Uint8Array): ObjectIdentity | 'unreadable' | undefined {
+  const start = String.fromCharCode(...value.subarray(0, 16));
+  if (/^(k8s:enc:|apiVersion: |\xd9\xd9\xf7)/.test(start)) return 'unreadable';
+  const found = start.startsWith('k8s\0')
+    ? headInProtobuf(value.subarray(4))
+    : /^\{"(kind|apiVersion)":/.test(start) && headInJson(value);
+  if (!found) return undefined;
+  const { uid, ownerReferences, annotations, deletionTimestamp } = Object(found.metadata);
+  const account = {
+    uid: annotations?.[`${accountAnnotation}uid`],
+    name: annotations?.[`${accountAnnotation}name`],
+  };
+  const owners = [...(Array.isArray(ownerReferences) ? ownerReferences : []), account].filter(
+    (owner) => typeof owner?.uid === 'string' && typeof owner.name === 'string',
+  );
+  return {
+    kind: typeof found.kind === 'string' ? found.kind : '',
+    uid: typeof uid === 'string' ? uid : '',
+    owners: owners.map(({ uid, name }) => ({ uid, name })),
+    isTerminating: Boolean(deletionTimestamp),
+  };
+}
+
+interface Head {
+  readonly kind?: unknown;
+  readonly metadata?: unknown;
+}
+
+function headInJson(value: Uint8Array): Head | undefined {
+  try {
+    return JSON.parse(textIn(value) ?? '');
+  } catch {
+    return undefined;
+  }
+}
+
+/** The fields of `metadata` that `identityOf` reads, as JSON has them. */
+function headInProtobuf(bytes: Uint8Array): Head {
+  const envelope = messageIn(bytes);
+  const meta = messageIn(bytesAt(messageIn(bytesAt(envelope, 2)), 1));
+  const textAt = (message: Message, number: number): string => nameText(bytesAt(message, number));
+  const listAt = (wanted: number): readonly Message[] =>
+    meta.fields.flatMap(({ number, value }) =>
+      number === wanted && typeof value === 'object' ? messageIn(value) : [],
+    );
+  return {
+    kind: textAt(messageIn(bytesAt(envelope, 1)), 2),
+    metadata: {
+      uid: textAt(meta, 5),
+      deletionTimestamp: bytesAt(meta, 9).length > 0,
+      annotations: Object.fromEntries(listAt(12).map((it) => [textAt(it, 1), textAt(it, 2)])),
+      ownerReferences: listAt(13).map((it) => ({ name: textAt(it, 3), uid: textAt(it, 4) })),
+    },
+  };
+}
+
 /** A number, or the bytes of a text or a message. */
 interface Field {
   readonly number: number;
@@ -131,8 +201,7 @@ function messageIn(bytes: Uint8Array): Message {
     if (value === undefined) return { fields, isWhole: false };
     if ((tag & 2) === 0) fields.push({ number: tag >>> 3, value });
     else if (value < 0 || value > bytes.length - at) return { fields, isWhole: false };
-    else if (value > 0) {
-      // Kubernetes writes every unset text as an empty one, so those are left out.
+    else {
       fields.push({ number: tag >>> 3, value: bytes.subarray(at, at + Number(value)) });
       at += Number(value);
     }
@@ -217,7 +286,7 @@ function fromProtobuf(bytes: Uint8Array, showsSecrets: boolean): KubernetesObjec
   const isTooLarge = bytes.length > objectLimits.bytes;
   const content = messageIn(isTooLarge ? noBytes : bytesAt(envelope, 2));
   const meta = messageIn(bytesAt(content, 1));
-  const out = new Lines(isSecret && !showsSecrets);
+  const out = new Lines(bytes, isSecret && !showsSecrets);
   out.add({ path: ['apiVersion'], text: apiVersion });
   out.add({ path: ['kind'], text: kind });
   const isManaged = ({ number }: Field): boolean => number === managedFields;
@@ -236,9 +305,13 @@ function fromProtobuf(bytes: Uint8Array, showsSecrets: boolean): KubernetesObjec
   // They change with every write, and would push the real changes out of a short diff.
   out.fields([], meta.fields.filter(isManaged), metadata);
   if (isTooLarge)
-    out.add({ path: ['…'], text: `(not read: over ${objectLimits.bytes >> 20} MiB)` });
+    out.add({
+      path: ['…'],
+      text: `(not read: over ${objectLimits.bytes >> 20} MiB)`,
+      concealed: bytes,
+    });
   if (!(envelope.isWhole && content.isWhole && meta.isWhole))
-    out.add({ path: ['…'], text: '(the rest is damaged)' });
+    out.add({ path: ['…'], text: '(the rest is damaged)', concealed: bytes });
   const title = titleOf(kind, nameText(bytesAt(meta, 3)), nameText(bytesAt(meta, 1)));
   return { title, isSecret, isEncrypted: false, lines: out.lines };
 }
@@ -282,9 +355,11 @@ type Path = readonly string[];
 /** Collects the lines of an object, within the limits. */
 class Lines {
   readonly lines: ObjectLine[] = [];
+  readonly #object: Uint8Array;
   readonly #conceals: boolean;
 
-  constructor(conceals: boolean) {
+  constructor(object: Uint8Array, conceals: boolean) {
+    this.#object = object;
     this.#conceals = conceals;
   }
 
@@ -295,19 +370,25 @@ class Lines {
   add(line: ObjectLine): void {
     if (this.#isFull) return;
     const isLast = this.lines.length === objectLimits.lines;
-    this.lines.push(
-      isLast ? { path: ['…'], text: `(cut after ${objectLimits.lines} lines)` } : line,
-    );
+    const text = `(cut after ${objectLimits.lines} lines)`;
+    this.lines.push(isLast ? { path: ['…'], text, concealed: this.#object } : line);
   }
 
   fields(parent: Path, fields: readonly Field[], schema: Schema): void {
+    const counts = new Map<number, number>();
     for (const [at, { number, value }] of fields.entries()) {
       if (this.#isFull) return;
       const [name = String(number), type] = schema[number] ?? [];
-      const path = [...parent, name];
+      const index = counts.get(number) ?? 0;
+      counts.set(number, index + 1);
+      const isMap = type === 'map' || type === 'secret map';
+      // The first item has no index: without a schema, a list of one item looks like a single field.
+      const path = [...parent, index === 0 || isMap ? name : `${name}[${index}]`];
+      // Kubernetes writes an unset text as an empty one. An unknown field may be a message, which means something also when it is empty.
+      if (typeof value === 'object' && value.length === 0 && number in schema && !isMap) continue;
       if (typeof value === 'bigint')
         this.add({ path, text: String(type === 'bool' ? value !== 0n : value) });
-      else if (type === 'map' || type === 'secret map') {
+      else if (isMap) {
         if (fields[at - 1]?.number !== number) this.add({ path });
         this.#entry(path, messageIn(value), type === 'secret map');
       } else if (type === 'time') this.add({ path, text: timeText(value) });
@@ -336,16 +417,22 @@ class Lines {
     const message = mayBeMessage ? messageIn(value) : undefined;
     if (!message?.isWhole) this.#scalar(path, value, text);
     else {
-      this.add(message.fields.length === 0 ? { path, text: '{}' } : { path });
+      this.add({ path });
       this.fields(path, message.fields, schema);
     }
   }
 
   #scalar(path: Path, value: Uint8Array, text: string | undefined): void {
-    const parts = (text ?? hexText(value)).replace(/\n$/, '').split('\n', objectLimits.lines);
-    if (parts.length === 1) this.add({ path, text: parts[0] || '""' });
-    else {
+    const parts = text?.replace(/\n$/, '').split('\n', objectLimits.lines) ?? [];
+    if (text === undefined) {
+      const isCut = value.length > objectLimits.hexBytes;
+      this.add({ path, text: hexText(value), ...(isCut && { concealed: value }) });
+    } else if (parts.length === 1) {
+      const isUnclear = /^$|^["\s]|\s$/.test(text);
+      this.add({ path, text: isUnclear ? JSON.stringify(text) : text });
+    } else {
       this.add({ path });
+      if (!text.endsWith('\n')) parts.push('(no line break at the end)');
       for (const part of parts) this.add({ path, text: part, isPart: true });
     }
   }

@@ -1,5 +1,6 @@
 import t from 'tap';
 import {
+  identityOf,
   kubernetesObject,
   objectLimits,
   pathsOf,
@@ -61,6 +62,45 @@ t.test('a diff of two versions has only the changed fields', async (t) => {
     lines.filter((line) => !line.includes('metadata.')),
     ['- 2.1: 5', '+ 2.1: 3', '- 2.3.2.2.2: nginx:1.28', '+ 2.3.2.2.2: nginx:1.27'],
   );
+});
+
+t.test('objects that differ never look alike', async (t) => {
+  const spec = (...fields: readonly Uint8Array[]) => objectOf('X', field(2, Buffer.concat(fields)));
+  const [pods, namespaces] = [field(1, 'web'), field(2, 'shop')];
+  const long = (last: number) => field(3, Buffer.concat([Buffer.alloc(99, 0xff), Buffer.of(last)]));
+  for (const [present, value, wanted] of [
+    [spec(field(2, '')), spec(field(2, ''), field(2, '')), ['+ 2.2[1]: ""']],
+    [spec(pods), spec(pods, field(2, '')), ['+ 2.2: ""']],
+    [
+      spec(field(2, Buffer.concat([pods, namespaces]))),
+      spec(field(2, pods), field(2, namespaces)),
+      ['- 2.2.2: shop', '+ 2.2[1].2: shop'],
+    ],
+    [spec(field(3, 'a')), spec(field(3, 'a\n')), ['- 2.3: a', '+ 2.3: "a\\n"']],
+    [spec(field(3, '')), spec(field(3, '""')), ['- 2.3: ""', '+ 2.3: "\\"\\""']],
+    [spec(field(3, 'a\nb\n')), spec(field(3, 'a\nb')), ['+ 2.3: (no line break at the end)']],
+  ] as const)
+    t.strictSame(differenceOf({ present, value }), wanted);
+  t.match(differenceOf({ present: spec(long(1)), value: spec(long(2)) }), [
+    /100 bytes\)$/,
+    /100 bytes, changed\)$/,
+  ]);
+});
+
+t.test('the identity of an object is read from Protobuf and JSON', async (t) => {
+  const owner = field(13, Buffer.concat([field(3, 'web'), field(4, 'u1')]));
+  const metadata = field(1, Buffer.concat([field(5, 'u2'), field(9, Buffer.of(8, 1)), owner]));
+  const owners = [{ uid: 'u1', name: 'web' }];
+  const wanted = { kind: 'Pod', uid: 'u2', owners, isTerminating: true };
+  t.strictSame(identityOf(objectOf('Pod', metadata)), wanted);
+  const json = {
+    kind: 'Pod',
+    metadata: { uid: 'u2', ownerReferences: owners, deletionTimestamp: 'x' },
+  };
+  t.strictSame(identityOf(Buffer.from(JSON.stringify(json))), wanted);
+  t.match(identityOf(stored('deployments', 0)), { uid: /^[\da-f-]{36}$/, isTerminating: false });
+  t.equal(identityOf(stored('serviceaccounts', 0)), 'unreadable');
+  for (const other of ['', 'text', '{"kind":']) t.equal(identityOf(Buffer.from(other)), undefined);
 });
 
 t.test('a Secret shows which value changed, and the values only on request', async (t) => {
