@@ -104,7 +104,8 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   ],
   'api/etcd': [operations, ...rpc, retry, 'telemetry', locks, 'net/http'],
   copy: [],
-  'copy/undo': ['client', 'copy'],
+  'copy/past': [operations, 'client', 'copy/archive'],
+  'copy/undo': [operations, 'client', 'copy', 'copy/past'],
   'copy/import': [auth, operations, 'api/etcd', 'client', 'copy'],
   'copy/move': [auth, operations, 'api/etcd', 'client', 'copy', 'copy/import'],
   'copy/backup': [

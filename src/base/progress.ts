@@ -9,7 +9,7 @@ const lineEveryMs = 5_000;
 export interface ProgressOptions {
   /** What is counted: "keys restored". */
   readonly unit: string;
-  readonly total?: number;
+  readonly total?: number | undefined;
   /** The count at the start. It does not add to the rate. */
   readonly from?: number;
   /** The work prints to stdout meanwhile: a bar must not share a terminal with that. */

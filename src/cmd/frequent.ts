@@ -5,7 +5,7 @@ import type { CommandSpec } from './flags/command.js';
 export const frequent: Readonly<Record<string, () => Promise<CommandSpec>>> = {
   get: async () => (await import('./verbs/read-verbs.js')).get,
   ls: async () => (await import('./verbs/read-verbs.js')).ls,
-  watch: async () => (await import('./verbs/read-verbs.js')).watch,
+  watch: async () => (await import('./verbs/watch-verb.js')).watch,
   history: async () => (await import('./verbs/history-verb.js')).history,
   put: async () => (await import('./verbs/write-verbs.js')).put,
   del: async () => (await import('./verbs/write-verbs.js')).del,

@@ -29,13 +29,14 @@ import { lease } from './verbs/lease-verbs.js';
 import { elect, lock } from './verbs/lock-verbs.js';
 import { log } from './verbs/log-verbs.js';
 import { move } from './verbs/move-verbs.js';
-import { get, ls, watch } from './verbs/read-verbs.js';
+import { get, ls } from './verbs/read-verbs.js';
 import { recover } from './verbs/recover-verb.js';
 import { snapshot } from './verbs/snapshot-verbs.js';
 import { endpoint, status, wait } from './verbs/status.js';
 import { top } from './verbs/top-verb.js';
 import { logLevel, trace } from './verbs/trace-verbs.js';
 import { undo } from './verbs/undo-verb.js';
+import { watch } from './verbs/watch-verb.js';
 import { append, cas, compact, del, incr, put, txn } from './verbs/write-verbs.js';
 
 export function run(argv: readonly string[]): Promise<void> {

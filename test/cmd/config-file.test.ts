@@ -45,6 +45,12 @@ const node = {
   coordinators: ['127.0.0.1:3', '127.0.0.1:4'],
 };
 
+t.test('a flag that can be repeated takes a list, and the command line replaces it', async (t) => {
+  const content = { prefix: ['a,b', 'c'] };
+  t.strictSame((await valuesOf('export', content))['prefix'], ['a,b', 'c']);
+  t.strictSame((await valuesOf('export', content, ['--prefix', 'd']))['prefix'], ['d']);
+});
+
 t.test('a file gives flags their values, mandatory ones too', async (t) => {
   const values = await valuesOf('node', { ...node, 'heartbeat-ms': 70, join: true });
   t.match(values, { id: 'n1', heartbeatMs: 70, join: true, dataDir: '/tmp/n1' });

@@ -165,7 +165,7 @@ t.test('the variables of a server or a connection select no data', async (t) => 
   const variables = { KEYCHAINDB_ID: 's1', KEYCHAINDB_KEY: 'app.key', KEYCHAINDB_PREFIX: 'app/' };
   t.equal(parsed('lease grant 60', variables)['id'], undefined);
   t.equal(parsed('log dump d', variables)['key'], undefined);
-  t.equal(parsed('export', variables)['prefix'], 'app/');
+  t.strictSame(parsed('export', variables)['prefix'], ['app/']);
   for (const line of ['get a', 'watch a', 'role grant r read a']) {
     t.equal(parsed(line, variables)['prefix'], false, line);
   }
@@ -181,10 +181,26 @@ t.test('a duration without a unit is refused if it could mean seconds', async (t
 });
 
 t.test('a command refuses a second value of a flag, and a server takes the last one', async (t) => {
-  for (const line of ['undo --prefix a --prefix=b --to-revision 1', 'log dump d --by ann --by bob'])
+  for (const line of ['undo a --to-revision 1 --to-revision=2', 'log dump d --epoch 1 --epoch 2'])
     t.throws(() => parsed(line), /is given twice/, line);
   t.match(parsed('get a --timeout 1s --timeout 2s'), { timeout: 2_000 });
   t.match(parsed(`${server} --id other`), { id: 'other' });
+});
+
+t.test('the values of a flag that selects add up, and replace those of its variable', async (t) => {
+  const dump = parsed('log dump d --by ann --by bob --type put,txn --type delete');
+  t.strictSame(
+    [dump['by'], dump['type']],
+    [
+      ['ann', 'bob'],
+      ['put', 'txn', 'delete'],
+    ],
+  );
+  const variable = { KEYCHAINDB_PREFIX: 'c,d' };
+  t.strictSame(parsed('export --prefix a --prefix=b', variable)['prefix'], ['a', 'b']);
+  t.strictSame(parsed('export', variable)['prefix'], ['c,d']);
+  t.equal(parsed('undo a', variable)['prefix'], undefined);
+  t.throws(() => parsed('undo --namespace shop,web'), /one namespace is wanted/);
 });
 
 t.test('a path may begin with ~/, unless a release has made a folder of that name', async (t) => {

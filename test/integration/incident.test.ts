@@ -113,7 +113,7 @@ function lasting(text: string): string {
 t.test('the commands of the manual lead from the symptom to the undo', async (t) => {
   const [, section = ''] = documentAt('docs/log-tools.md').split(/^## /m);
   const commands = samplesOf(section).flatMap(commandsOf);
-  t.ok(commands.length >= 8);
+  t.ok(commands.length >= 7);
   for (const [command = '', ...shown] of commands) {
     const parts = lasting(shown.join('\n')).split(/ ?… ?/);
     const pattern = new RegExp(

@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto';
 import t from 'tap';
 import { main } from '../../tools/lab/processes/cluster.js';
-import { runProgram } from '../support/commands.js';
-import { startLab } from '../support/labs.js';
+import { runCommand, runProgram } from '../support/commands.js';
+import { clientFor, startLab } from '../support/labs.js';
 
 const lab = await startLab(t, { servers: 1, hasArchive: true });
 const client = lab.client();
@@ -13,7 +13,8 @@ function undo(flags: string) {
   return runProgram(['sh', '-c', `echo secret | "$0" "$1" undo ${flags}`, process.execPath, main]);
 }
 
-const offeredIn = ({ stderr }: { stderr: string }) => / undo (--.*)/.exec(stderr)?.[1] ?? '';
+const offeredIn = ({ stderr }: { stderr: string }) =>
+  /(?:this|undo): .*? undo (.*)/.exec(stderr)?.[1] ?? '';
 
 async function valuesOf(prefix: string | Uint8Array): Promise<string> {
   const values: string[] = [];
@@ -51,11 +52,10 @@ t.test('a preview by time, its command, a later write, and the way back', async 
   t.equal(await valuesOf("it's/"), 'a,wrong,later,new');
 });
 
-t.test('a repeated undo revives nothing, and warns of the keys of Kubernetes', async (t) => {
+t.test('a repeated undo revives nothing', async (t) => {
   const { revision } = await client.put('/registry/a', 'a');
   await client.delete('/registry/a');
   const preview = await undo(`${endpoints} --prefix / --to-revision ${revision}`);
-  t.match(preview.stderr, /Stop every controller manager/);
   t.equal((await undo(offeredIn(preview))).code, 0);
   await client.delete('/registry/a');
   t.match(await undo(offeredIn(preview)), { code: 3, stderr: /conflict {2}\/registry\/a/ });
@@ -79,7 +79,7 @@ t.test('binary keys on several pages, and the largest values', async (t) => {
 t.test('a state that cannot be read is refused', async (t) => {
   for (const [flags, stderr] of [
     ['', /--to-revision or --to-time/],
-    ['--to-time 2020-01-01T00:00:00Z', /history begins at 20.*--archive/],
+    ['--to-time 2020-01-01T00:00:00Z', /before the beginning of the archive/],
     ['--to-time 2999-01-01T00:00:00Z', /in the future/],
     ['--to-revision 99999', /no revision 99999 yet/],
   ] as const) {
@@ -105,13 +105,93 @@ t.test('a state before history comes from the archive', async (t) => {
   await lab.status('server-1', ({ archive }) => Number(archive?.revision) >= newest);
   await client.compact(newest);
   const flags = `${endpoints} --prefix old/ --to-time ${time}`;
-  const preview = await undo(`${flags} --archive ${lab.dir}/archive --only-missing`);
+  const preview = await undo(`${flags} --only-missing`);
   t.match(preview, { stdout: /^create {2}old\/a\n$/, stderr: /reading the archive/ });
   t.equal((await undo(offeredIn(preview))).code, 0);
   t.equal(await valuesOf('old/'), 'first,second');
 });
 
-t.test('a user needs rights only for the prefix', async (t) => {
+t.test('keys, prefixes and authors add up, and a key is no prefix', async (t) => {
+  const names = ['sel/1', 'sel/10', 'sel/a/x', 'sel/b/x', 'sel/c/x', '-sel'];
+  const putAll = (value: string) => client.txn({ success: names.map((put) => ({ put, value })) });
+  const { revision } = await putAll('good');
+  await putAll('bad');
+  const flags = `${endpoints} --prefix sel/a/ --prefix sel/b/ --to-revision ${revision}`;
+  t.match(await undo(`${flags} --by nobody`), { code: 3, stderr: /no change .* is by nobody/ });
+  const preview = await undo(`${flags} --by nobody --by 127.0.0.1 -- sel/1 -sel`);
+  t.match(preview, { code: 0, stderr: /is by nobody.*4 to change/s });
+  t.equal((await undo(offeredIn(preview))).code, 0);
+  t.equal(`${await valuesOf('sel/')} ${await valuesOf('-sel')}`, 'good,bad,good,good,bad good');
+  t.match(await undo(`${endpoints} --to-revision 1`), { code: 2, stderr: /name the keys/ });
+  const longest = 'k'.repeat(4_096);
+  t.equal((await undo(`${endpoints} ${longest} --to-revision ${revision}`)).code, 0);
+});
+
+t.test('a key that got a lease is permanent again, and a new lock stays', async (t) => {
+  const { id: lease } = await client.leases.grant(600);
+  const { revision } = await client.put('ttl/db', 'good');
+  for (const key of ['ttl/db', 'ttl/lock']) await client.put(key, 'bad', { lease });
+  const preview = await undo(`${endpoints} --prefix ttl/ --to-revision ${revision}`);
+  t.match(preview, { stdout: 'change  ttl/db\nskip    ttl/lock\n', stderr: /loses its lease/ });
+  await undo(offeredIn(preview));
+  await client.leases.revoke(lease);
+  t.equal(await valuesOf('ttl/'), 'good');
+});
+
+t.test('a deleted namespace returns from the archive, in the order of its owners', async (t) => {
+  const object = (kind: string, uid: string, more = {}) =>
+    JSON.stringify({ kind, metadata: { uid, ...more } });
+  const ownedBy = (uid: string) => ({ ownerReferences: [{ uid, name: 'web' }] });
+  const inOrder = {
+    '/k/z.example/widgets/shop/w': object('Widget', 'w'),
+    '/k/replicasets/shop/web': object('ReplicaSet', 'r', ownedBy('w')),
+    '/k/pods/shop/web': object('Pod', 'p', ownedBy('r')),
+    '/k/namespaces/shop': object('Namespace', 'n'),
+  };
+  const others = ['/k/namespaces/shop-old', '/k/pods/shop-old/web', '/k/z.example/shop/w'];
+  for (const key of others) await client.put(key, object('Other', key));
+  for (const [key, value] of Object.entries(inOrder)) await client.put(key, value);
+  const flags = `${endpoints} --etcd-prefix /k --namespace shop`;
+  t.match(await undo(flags), { code: 2, stderr: /shop exists: name the past state/ });
+  const terminating = object('Namespace', 'n', { deletionTimestamp: 'now' });
+  const { revision: began } = await client.put('/k/namespaces/shop', terminating);
+  await client.delete('/k/pods/shop/web');
+  await client.put('/k/namespaces/shop', terminating);
+  t.match(await undo(flags), { code: 3, stderr: /is terminating/ });
+  await client.txn({ success: [{ deleteRange: { prefix: '/k/' } }] });
+  t.match(await undo(`${flags} --to-revision ${began}`), {
+    code: 3,
+    stderr: /already terminating/,
+  });
+  const compact = async () => client.compact((await client.put('tick', '')).revision);
+  await compact();
+  const preview = await undo(flags);
+  t.match(preview.stderr, new RegExp(`began in revision ${began}, 20.*4 to create`, 's'));
+  await compact();
+  await compact();
+  t.match(await undo(offeredIn(preview)), { code: 0, stderr: /4 restored/ });
+  const written = await Array.fromAsync(client.entries({ prefix: '/k/' }));
+  t.strictSame(
+    written.sort((a, b) => a.revision - b.revision).map(({ key, value }) => [`${key}`, `${value}`]),
+    Object.entries(inOrder),
+  );
+  t.equal(new Set(written.map(({ revision }) => revision)).size, 4);
+  t.match(await undo(`${endpoints} --namespace shop`), { code: 3, stderr: /check its name/ });
+  const exported = await runCommand(`export ${flags} --prefix tick`.split(' '));
+  t.match(exported, { code: 0, stderr: /^5 keys$/m });
+});
+
+t.test('a compaction hides no deletion since the preview', async (t) => {
+  const { revision } = await client.put('hidden', 'old');
+  await client.delete('hidden');
+  const preview = await undo(`${endpoints} hidden --to-revision ${revision}`);
+  await client.put('hidden', 'new');
+  await client.delete('hidden');
+  await client.compact((await client.put('tick', '')).revision);
+  t.match(await undo(offeredIn(preview)), { code: 3, stderr: /conflict {2}hidden/ });
+});
+
+t.test('a user needs rights only for the prefixes', async (t) => {
   const { auth } = client;
   await client.put('own/a', '1');
   await client.put('read/a', '1');
@@ -126,7 +206,10 @@ t.test('a user needs rights only for the prefix', async (t) => {
   await client.txn({ success: [{ delete: 'own/a' }, { delete: 'read/a' }] });
   await auth.enable();
   const flags = `${endpoints} --user ann --password-file - --to-time ${time}`;
-  t.match(await undo(offeredIn(await undo(`${flags} --prefix own/`))), {
+  const preview = await undo(`${flags} --prefix own/ read/b`);
+  const root = { endpoints: [lab.named('server-1').grpc], user: 'root', password: 'secret' };
+  await clientFor(t, { ...root, timeoutMs: 60_000 }).put('tick', '');
+  t.match(await undo(offeredIn(preview)), {
     code: 0,
     stderr: /\n1 restored/,
   });

@@ -70,6 +70,8 @@ for (const source of [node, archive]) {
     async (t) => {
       t.same(await revisionsOf(`dump ${source} --type delete`), [dropped, revoked]);
       t.same(await revisionsOf(`dump ${source} --type put --by ${other}`), [bad]);
+      const both = `--by nobody --by ${other} --key app/mode --prefix big/2`;
+      t.same(await revisionsOf(`dump ${source} ${both}`), [bad, dropped]);
       t.same(await revisionsOf(`dump ${source} --from-revision ${bad} --to-revision ${dropped}`), [
         bad,
         dropped,
@@ -161,14 +163,17 @@ t.test('undo --by gives the same plan from history and from the archive', async 
     /by 127\.0\.0\.22 \(1,200\)\n.*1,199 to create, 1 to change, 0 to delete; 1 kept/,
   );
   t.match(await run('undo --prefix app/ --by bbo'), {
+    code: 3,
     stdout: /^$/,
     stderr: /no change since revision 1 is by bbo; the last changes are by .*127\.0\.0\.22 \(1\)/,
   });
 
   await client.compact(dropped);
-  t.match(await run(undo), { stderr: `--archive ${archive} reads older states` });
-  t.equal((await run(`${undo} -o json --archive ${archive}`)).stdout, before.stdout);
-  const { stdout } = await run(`history big/1000 --archive ${archive}`);
+  t.match(await run(`${undo} -o json`), {
+    stdout: before.stdout,
+    stderr: `reading the archive ${archive}`,
+  });
+  const { stdout } = await run('history big/1000');
   t.match(
     stdout,
     new RegExp(
@@ -178,4 +183,31 @@ t.test('undo --by gives the same plan from history and from the archive', async 
   t.match(await run(`${undo} --archive ${archive} --apply`), { code: 0, stderr: /1,200 restored/ });
   t.equal(`${(await client.get('app/mode'))?.value}`, 'second');
   t.equal(`${(await client.get('big/1000'))?.value}`, 'again');
+});
+
+t.test('a transaction that only reads takes no log entry', async (t) => {
+  const lastIndex = async (): Promise<number> => {
+    const { revision } = await client.put('mark', '');
+    let index = 0;
+    await until('the entry is stored', async () => {
+      index = Number(
+        lines((await run(`log dump ${node} --revision ${revision} -o json`)).stdout)[0]?.['index'],
+      );
+      return index > 0;
+    });
+    return index;
+  };
+  const from = await lastIndex();
+  const { results } = await client.txn({ success: [{ get: 'app/mode' }, { get: 'big/1000' }] });
+  t.same(
+    results.map(({ object }) => `${object?.value}`),
+    ['second', 'again'],
+  );
+  await txnOfOther({ get: { key: 'app/mode' } });
+  const between = `--from ${from} --until ${await lastIndex()}`;
+  t.equal((await run(`log dump ${node} --type txn ${between} -o json`)).stdout, '');
+
+  for (const key of ['large/a', 'large/b', 'large/c']) await client.put(key, 'x'.repeat(1_200_000));
+  const large = await client.txn({ success: [{ range: { prefix: 'large/' } }] });
+  t.equal(large.results[0]?.range?.entries.length, 3, 'also one that a node would defer is whole');
 });

@@ -9,6 +9,7 @@ import { LogFolder } from '../../tools/log/folder.js';
 import { follow } from '../../tools/log/follow.js';
 import { logNumbers, WriteAheadLog } from '../../tools/log/write-ahead-log.js';
 import { seed } from '../support/seed.js';
+import { withPrefix } from '../support/selections.js';
 import { appendPut, openForWriting } from './append.js';
 import { dumped, lines } from './support.js';
 
@@ -203,7 +204,7 @@ t.test('a folder is read whole while it is written and RocksDB replaces its file
     await log.settled();
   })();
   while (looks < 5 && count < 4_000) {
-    const shown = lines((await dumped(dir, { prefix: Buffer.from('none') })).stdout);
+    const shown = lines((await dumped(dir, { keys: withPrefix('none') })).stdout);
     t.same(shown, [], 'no gap, no damage');
     looks += 1;
   }

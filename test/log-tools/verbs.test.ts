@@ -11,6 +11,7 @@ import { RocksEngine } from '../../src/log/engine/rocks-engine.js';
 import { SeededRandom } from '../../tools/lab/base/seeded-random.js';
 import { writeSampleLog } from '../../tools/lab/samples/sample-log.js';
 import { LogFolder } from '../../tools/log/folder.js';
+import { onlyKeys, withPrefix } from '../support/selections.js';
 import { appendRecord, openForWriting } from './append.js';
 import {
   bisected,
@@ -66,8 +67,8 @@ t.test('dump shows what is asked for alone', async (t) => {
   const at = 1_790_000_000_000;
   const cases: readonly [Parameters<typeof dumped>[1], (e: Record<string, unknown>) => boolean][] =
     [
-      [{ key }, (e) => e['key'] === key.toString()],
-      [{ prefix: Buffer.from('key/1') }, (e) => String(e['key']).startsWith('key/1')],
+      [{ keys: onlyKeys(`${key}`) }, (e) => e['key'] === key.toString()],
+      [{ keys: withPrefix('key/1') }, (e) => String(e['key']).startsWith('key/1')],
       [
         { from: 100, until: 120 },
         (e) => Number(e['revision']) >= 100 && Number(e['revision']) <= 120,
@@ -130,8 +131,8 @@ t.test('an entry with several writes is shown with all of them', async (t) => {
   ]);
   const table = (await dumped(dir, { ...last, output: 'table' })).stdout;
   t.match(table, /^501 .* txn +left, right, none +l1, r1, delete/m);
-  t.equal(lines((await dumped(dir, { ...last, key: Buffer.from('right') })).stdout).length, 1);
-  t.equal(lines((await dumped(dir, { ...last, key: Buffer.from('other') })).stdout).length, 0);
+  t.equal(lines((await dumped(dir, { ...last, keys: onlyKeys('right') })).stdout).length, 1);
+  t.equal(lines((await dumped(dir, { ...last, keys: onlyKeys('other') })).stdout).length, 0);
   t.match((await historyOf(dir, 'right', { output: 'table' })).stdout, /^501 .* put .* 2 +r1$/m);
   t.equal((await verified(dir)).code, 0);
 });
@@ -279,7 +280,7 @@ t.test('replay shows each entry with what stood there before and after', async (
     last.set(key, step['after']);
   }
   const [key = ''] = last.keys();
-  const own = lines((await replayed(sample, { step: true, key: Buffer.from(key) })).stdout);
+  const own = lines((await replayed(sample, { step: true, keys: onlyKeys(key) })).stdout);
   t.ok(own.slice(0, -1).every((step) => step['key'] === key));
   t.same(own.at(-1)?.['found'], last.get(key));
   const views = lines((await replayed(coordinator, { step: true })).stdout);
@@ -327,6 +328,14 @@ t.test('bisect finds the first entry after which a command fails', async (t) => 
   }
   const view = await bisected(coordinator, { check: '! grep -q node-1' });
   t.match(lines(view.stdout)[0], { type: 'add-member', id: 'node-1' });
+});
+
+t.test('bisect gives its check one object for each line', async (t) => {
+  const script = `fs.readFileSync(0, 'utf8').split('\\n').slice(0, -1).map(JSON.parse)`;
+  const check = `"${process.execPath}" -e "process.exit(+${script}.some((it) => it.key === 'key/7'))"`;
+  const [first] = lines((await dumped(sample, { keys: onlyKeys('key/7'), type: ['put'] })).stdout);
+  const index = Number(first?.['index']);
+  t.match(lines((await bisected(sample, { check, until: index })).stdout), [{ index }]);
 });
 
 t.test('bisect that has nothing to find, or a check that can’t be run, says so', async (t) => {

@@ -115,76 +115,165 @@ const statefulSet = {
     ],
   },
 };
-const home = '/api/v1/namespaces/shop';
-const sets = '/apis/apps/v1/namespaces/shop/statefulsets';
+const deployment = (name: string) => ({
+  metadata: { name },
+  spec: {
+    replicas: 2,
+    selector: { matchLabels: { app: name } },
+    template: { ...statefulSet.spec.template, metadata: { labels: { app: name } } },
+  },
+});
+const widgetKind = {
+  metadata: { name: 'widgets.example.com' },
+  spec: {
+    group: 'example.com',
+    scope: 'Namespaced',
+    names: { plural: 'widgets', kind: 'Widget' },
+    versions: [
+      { name: 'v1', served: true, storage: true, schema: { openAPIV3Schema: { type: 'object' } } },
+    ],
+  },
+};
+const storage = { storage: '1Gi' };
+const volumeSpec = { accessModes: ['ReadWriteOnce'], storageClassName: 'kept' };
+const groupsOfKinds = {
+  '/api/v1': 'configmaps secrets services serviceaccounts pods persistentvolumeclaims',
+  '/apis/apps/v1': 'deployments replicasets statefulsets controllerrevisions',
+  '/apis/discovery.k8s.io/v1': 'endpointslices',
+  '/apis/example.com/v1': 'widgets',
+};
 
-/** The set, and the claims and pods that it owns, unless they are terminating. */
-async function uidsIn(plane: ControlPlane): Promise<readonly string[]> {
-  const lists = [sets, `${home}/persistentvolumeclaims`, `${home}/pods`].map((path) =>
-    plane.list(path),
+/** The objects of a namespace with their UIDs, unless they are terminating. */
+async function objectsIn(plane: ControlPlane, namespace: string): Promise<readonly string[]> {
+  const lists = Object.entries(groupsOfKinds).flatMap(([group, kinds]) =>
+    kinds.split(' ').map(async (kind) => {
+      const items = await plane.list(`${group}/namespaces/${namespace}/${kind}`);
+      return items.flatMap(({ metadata }) => {
+        const { name, uid, deletionTimestamp } = Object(metadata);
+        return deletionTimestamp ? [] : `${kind}/${name} ${uid}`;
+      });
+    }),
   );
-  return (await Promise.all(lists)).flat().flatMap(({ metadata }) => {
-    const { name, uid, ownerReferences, deletionTimestamp } = Object(metadata);
-    return !deletionTimestamp && (name === 'db' || ownerReferences) ? `${name} ${uid}` : [];
-  });
+  return (await Promise.all(lists)).flat();
 }
 
-t.test(
-  "the manual's procedure brings back a namespace with owners and claims",
-  withControllers,
-  async (t) => {
-    const dir = testDir(t);
-    const url = join(dir, 'archive');
-    useArchiveKey(dir);
-    const lab = await planArchived(url, {
-      count: 1,
-      isSecure: true,
-      flags: ['--detection-ms=5000'],
-    });
-    const [urls, tls, alone] = [urlsOf(lab), filesOf(lab, 'app'), { 'leader-elect': 'false' }];
-    const flags = { 'kube-controller-manager': alone, 'kube-scheduler': alone };
-    const plane = await ControlPlane.create({ dir, urls, tls, flags, pathOf: programPath });
-    t.teardown(() => plane.stop().then(() => lab.stop()));
-    await lab.launch();
-    await plane.startApiServer();
-    const controllers = plane.startControllers();
-    await plane.call('/api/v1/namespaces', 'POST', { metadata: { name: 'shop' } });
-    await plane.call(sets, 'POST', statefulSet);
-    await plane.until(
-      'the set owns its claims and pods',
-      async () => (await uidsIn(plane)).length === 7,
-    );
-    const [wanted, time] = [await uidsIn(plane), new Date().toISOString()];
-    await plane.call(home, 'DELETE');
+/** With what the controllers add: 8 objects of the StatefulSet, 8 of the Deployments, 2 of the Service, and 8 others. */
+const objectCount = 26;
 
-    await plane.until('the namespace is gone', () =>
-      plane.call(home).then(
-        () => false,
-        (error) => / 404 /.test(`${error}`),
-      ),
-    );
-    await Promise.all(controllers.map((program) => program.stop()));
-    const manual = readFileSync(new URL('../../../docs/undo.md', import.meta.url), 'utf8');
-    const command = /undo --prefix \/registry\/.*/
-      .exec(manual)?.[0]
-      .replace('TIME', time)
-      .replace('URL', url);
-    const { ca, cert, key } = filesOf(lab, 'admin');
-    const reach = ['--endpoints', urls.join(), '--cacert', ca, '--cert', cert, '--key', key];
-    const { stderr } = await runVerb(...(command?.split(' ') ?? []), ...reach, '--timeout=60s');
-    await runVerb(...(/To write this: .*? (undo .*)/.exec(stderr)?.[1]?.split(' ') ?? []));
-    plane.startControllers();
+async function fill(plane: ControlPlane, name: string): Promise<void> {
+  const create = (group: string, kind: string, body: object) =>
+    plane.call(`${group}/namespaces/${name}/${kind}`, 'POST', body);
+  await plane.call('/api/v1/namespaces', 'POST', { metadata: { name } });
+  await create('/apis/apps/v1', 'statefulsets', statefulSet);
+  for (const app of ['web', 'cart']) await create('/apis/apps/v1', 'deployments', deployment(app));
+  const spec = { selector: { app: 'web' }, ports: [{ port: 80 }] };
+  await create('/api/v1', 'services', { metadata: { name: 'web' }, spec });
+  const widget = { apiVersion: 'example.com/v1', kind: 'Widget' };
+  const { metadata } = await create('/apis/example.com/v1', 'widgets', {
+    ...widget,
+    metadata: { name: 'w' },
+  });
+  const ownerReferences = [{ ...widget, name: 'w', uid: Object(metadata).uid }];
+  await create('/api/v1', 'secrets', { metadata: { name: 'of-widget', ownerReferences } });
+  await create('/api/v1', 'secrets', {
+    metadata: { name: 'db' },
+    stringData: { password: 'test' },
+  });
+  await create('/api/v1', 'serviceaccounts', { metadata: { name: 'robot' } });
+  await create('/api/v1', 'secrets', {
+    metadata: { name: 'token', annotations: { 'kubernetes.io/service-account.name': 'robot' } },
+    type: 'kubernetes.io/service-account-token',
+  });
+  await plane.call('/api/v1/persistentvolumes', 'POST', {
+    metadata: { name },
+    spec: {
+      ...volumeSpec,
+      capacity: storage,
+      hostPath: { path: '/kept' },
+      persistentVolumeReclaimPolicy: 'Retain',
+    },
+  });
+  const claim = { ...volumeSpec, volumeName: name, resources: { requests: storage } };
+  await create('/api/v1', 'persistentvolumeclaims', { metadata: { name: 'kept' }, spec: claim });
+  await plane.until(
+    'the controllers have done their work',
+    async () => {
+      const isWhole = (await objectsIn(plane, name)).length === objectCount;
+      return isWhole && (await phaseOfVolume(plane, name)) === 'Bound';
+    },
+    120_000,
+  );
+}
 
-    const owner = { apiVersion: 'v1', kind: 'ConfigMap', name: 'absent', uid: 'absent' };
-    await plane.call(maps, 'POST', { metadata: { name: 'orphan', ownerReferences: [owner] } });
-    const end = performance.now() + 60_000;
-    await plane.until('the garbage collector runs', async () =>
-      (await plane.list(maps)).every(({ metadata }) => metadata.name !== 'orphan'),
-    );
-    await plane.until('a minute has passed', async () => performance.now() > end, 120_000);
-    t.strictSame(await uidsIn(plane), wanted);
-    // The archive is in the directory of this test, which is deleted before the teardown.
-    await plane.stop();
-    await loseAll(lab);
-  },
-);
+async function phaseOfVolume(plane: ControlPlane, name: string): Promise<string> {
+  return Object(await plane.call(`/api/v1/persistentvolumes/${name}`)).status.phase;
+}
+
+t.test('one undo brings back a namespace while the controllers run', withControllers, async (t) => {
+  const dir = testDir(t);
+  useArchiveKey(dir);
+  const lab = await planArchived(join(dir, 'archive'), {
+    count: 1,
+    isSecure: true,
+    flags: ['--detection-ms=5000'],
+  });
+  const [urls, tls, alone] = [urlsOf(lab), filesOf(lab, 'app'), { 'leader-elect': 'false' }];
+  const manager = {
+    ...alone,
+    'service-account-private-key-file': join(dir, 'accounts.key'),
+  };
+  const flags = { 'kube-controller-manager': manager, 'kube-scheduler': alone };
+  const plane = await ControlPlane.create({ dir, urls, tls, flags, pathOf: programPath });
+  t.teardown(() => plane.stop().then(() => lab.stop()));
+  await lab.launch();
+  await plane.startApiServer();
+  await plane.call('/apis/apiextensions.k8s.io/v1/customresourcedefinitions', 'POST', widgetKind);
+  await plane.until('widgets are served', () =>
+    plane.list('/apis/example.com/v1/widgets').then(() => true),
+  );
+  plane.startControllers();
+  const names = ['shop', 'shop-old', 'shop-2'];
+  for (const name of names) await fill(plane, name);
+  const [wanted, neighbour] = [await objectsIn(plane, 'shop'), await objectsIn(plane, 'shop-2')];
+  for (const name of ['shop-old', 'shop']) await plane.call(`/api/v1/namespaces/${name}`, 'DELETE');
+  const existing = async () =>
+    (await plane.list('/api/v1/namespaces'))
+      .map(({ metadata }) => metadata.name)
+      .filter((name) => names.includes(name));
+  await plane.until('both are gone', async () => (await existing()).length === 1, 180_000);
+  await plane.until(
+    'the volume is free',
+    async () => (await phaseOfVolume(plane, 'shop')) === 'Released',
+  );
+
+  const client = lab.client({ timeoutMs: 60_000 });
+  const compact = async () => client.compact((await client.put('tick', '')).revision);
+  await compact();
+  const manual = readFileSync(new URL('../../../docs/undo.md', import.meta.url), 'utf8');
+  const command = /\$ keychaindb (undo --namespace shop)$/m.exec(manual)?.[1]?.split(' ') ?? [];
+  const { ca, cert, key } = filesOf(lab, 'admin');
+  const reach = ['--endpoints', urls.join(), '--cacert', ca, '--cert', cert, '--key', key];
+  const { stderr } = await runVerb(...command, ...reach, '--timeout=60s');
+  t.match(stderr, /reading the archive.*the deletion of shop began/s);
+  await compact();
+  const applied = await runVerb(
+    ...(/To write this: .*? (undo .*)/.exec(stderr)?.[1]?.split(' ') ?? []),
+  );
+  t.comment(applied.stderr);
+
+  const end = performance.now() + 60_000;
+  const owner = { apiVersion: 'v1', kind: 'ConfigMap', name: 'absent', uid: 'absent' };
+  await plane.call(maps, 'POST', { metadata: { name: 'orphan', ownerReferences: [owner] } });
+  await plane.until('the garbage collector runs', async () =>
+    (await plane.list(maps)).every(({ metadata }) => metadata.name !== 'orphan'),
+  );
+  await plane.until('a minute has passed', async () => performance.now() > end, 120_000);
+  t.strictSame(await objectsIn(plane, 'shop'), wanted);
+  t.equal(await phaseOfVolume(plane, 'shop'), 'Bound', 'a retained volume has its claim again');
+  t.strictSame(await existing(), ['shop', 'shop-2']);
+  t.strictSame(await objectsIn(plane, 'shop-2'), neighbour);
+  t.strictSame(await objectsIn(plane, 'shop-old'), []);
+  // The archive is in the directory of this test, which is deleted before the teardown.
+  await plane.stop();
+  await loseAll(lab);
+});

@@ -2,7 +2,14 @@
 
 /** Files are relative to test/long, without `.test.ts`. */
 export const groups: Readonly<Record<string, readonly string[]>> = {
-  archive: ['archive', 'archive-disk', 'archive-lives', 'archive-s3', 'archive-kubernetes'],
+  archive: [
+    'archive',
+    'archive-disk',
+    'archive-feed',
+    'archive-lives',
+    'archive-s3',
+    'archive-kubernetes',
+  ],
   operating: [
     'operating',
     'operating-membership',

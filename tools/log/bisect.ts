@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { KeychainError } from '../../src/base/errors.js';
 import { exitCodes } from '../../src/base/exit-codes.js';
 import type { Envelope } from '../../src/gen/keychaindb/v1/log.js';
+import type { KeySelection } from '../../src/model/operations/key-selection.js';
 import { entryHeader, entryObject, entryRow, viewOf } from './entry.js';
 import { badFlag, filterOf } from './filter.js';
 import { LogFolder } from './folder.js';
@@ -11,7 +12,7 @@ import { type LogState, type StateChange, stateOf } from './state.js';
 import type { LogIo } from './verb.js';
 
 export interface BisectFlags {
-  /** A shell command; it gets the state on stdin. */
+  /** A shell command; it gets the state on stdin, with one line of JSON for each key. */
   readonly check: string;
   /** The state after this entry passes; 0: the first state that is known, the empty one or a snapshot. */
   readonly from: number;
@@ -23,8 +24,7 @@ export interface BisectFlags {
   readonly fromTime?: number;
   readonly toTime?: number;
   /** The part of the state that the check gets. */
-  readonly key?: Uint8Array;
-  readonly prefix?: Uint8Array;
+  readonly keys?: KeySelection | undefined;
   /** Milliseconds that one check may take. */
   readonly checkTimeout: number;
   readonly output: 'table' | 'json';
@@ -38,7 +38,7 @@ export async function bisect(dir: string, flags: BisectFlags, io: LogIo): Promis
   let checks = 0;
   const passes = async (state: LogState): Promise<boolean> => {
     checks += 1;
-    const passed = await check(flags, state.json(filter.name));
+    const passed = await check(flags, state.jsonLines(filter.name));
     io.say(`${placeOf(state)}: the check ${passed ? 'passes' : 'fails'}`);
     return passed;
   };
@@ -81,7 +81,7 @@ export async function bisect(dir: string, flags: BisectFlags, io: LogIo): Promis
     each: (entry, change) => {
       last = { entry, change };
     },
-    keyOf: wantedKey(kind, flags),
+    keyOf: wantedKey(kind, flags.keys),
   });
   await folder.close();
   if (last === undefined) throw missing(folder, good, index);

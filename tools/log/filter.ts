@@ -1,24 +1,17 @@
-import { equalBytes, noBytes, toHex, toMapKey } from '../../src/base/bytes.js';
+import { toHex } from '../../src/base/bytes.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { revisionOf } from '../../src/chain/ledger/fold.js';
 import { wallOf } from '../../src/chain/ledger/log-time.js';
 import type { Envelope } from '../../src/gen/keychaindb/v1/log.js';
 import type { FolderKind } from '../../src/log/directory/data-folder.js';
 import { isBy } from '../../src/model/operations/author.js';
-import {
-  endOf,
-  isIn,
-  type NameRange,
-  namesOf,
-  overlaps,
-} from '../../src/model/operations/key-range.js';
+import type { KeySelection } from '../../src/model/operations/key-selection.js';
 import { traceIdOf } from '../../src/rpc/streams/trace-context.js';
 import { type EntryView, typesOf } from './entry.js';
 
 /** Conditions for the wanted entries; an absent field is no condition. */
 export interface FilterFlags {
-  readonly key?: Uint8Array;
-  readonly prefix?: Uint8Array;
+  readonly keys?: KeySelection | undefined;
   /** First and last entry. */
   readonly from?: number;
   readonly until?: number;
@@ -26,8 +19,8 @@ export interface FilterFlags {
   readonly revision?: number;
   readonly fromRevision?: number;
   readonly toRevision?: number;
-  /** As `isBy`. */
-  readonly by?: string;
+  /** Any of these authors, as `isBy`. */
+  readonly by?: readonly string[];
   readonly epoch?: number;
   readonly term?: number;
   readonly type?: readonly string[];
@@ -51,7 +44,7 @@ export interface EntryFilter {
 
 /** Throws BAD_REQUEST if a flag doesn't fit the kind of log. */
 export function filterOf(kind: FolderKind, flags: FilterFlags): EntryFilter {
-  const { key, prefix, from = 1, until = Number.POSITIVE_INFINITY, request, trace } = flags;
+  const { keys, from = 1, until = Number.POSITIVE_INFINITY, request, trace } = flags;
   const generation = generationOf(kind, flags);
   const types = wantedTypes(kind, flags.type);
   const { revision, fromRevision = revision ?? 0, toRevision = revision ?? Infinity, by } = flags;
@@ -61,8 +54,7 @@ export function filterOf(kind: FolderKind, flags: FilterFlags): EntryFilter {
   const since = flags.since ?? Number.NEGATIVE_INFINITY;
   const before = flags.before ?? Number.POSITIVE_INFINITY;
   const isNamed = (name: Uint8Array | undefined): boolean =>
-    (key === undefined || (name !== undefined && equalBytes(name, key))) &&
-    (prefix === undefined || (name !== undefined && startsWith(name, prefix)));
+    keys === undefined || (name !== undefined && keys.has(name));
   return {
     name: isNamed,
     envelope: (entry) =>
@@ -77,7 +69,7 @@ export function filterOf(kind: FolderKind, flags: FilterFlags): EntryFilter {
       (trace === undefined || traceIdOf(entry.trace) === trace),
     isOver: (entry) => entry.index > until || revisionOf(entry) > toRevision,
     select: (view) => {
-      if (by !== undefined && !isBy(view.author, by)) return undefined;
+      if (by?.some((name) => isBy(view.author, name)) === false) return undefined;
       const isOfType = types === undefined || types.has(view.type);
       if (view.writes === undefined && !view.deleted?.length)
         return isOfType && isNamed(view.name) ? view : undefined;
@@ -86,7 +78,7 @@ export function filterOf(kind: FolderKind, flags: FilterFlags): EntryFilter {
         isNamed(name) && (isOfType || (types.has(type) && rest['existed'] !== false));
       const writes = view.writes?.filter(isWanted) ?? [];
       const ranges = isOfType || types.has('delete') ? view.deleted : undefined;
-      const deleted = ranges?.filter((range) => covers(range, key, prefix)) ?? [];
+      const deleted = ranges?.filter((range) => keys?.overlaps(range) !== false) ?? [];
       return writes.length + deleted.length > 0 ? { ...view, writes, deleted } : undefined;
     },
   };
@@ -108,19 +100,6 @@ function refuseInCoordinator(
       flag,
       "this is a coordinator's log: only a node's entries have revisions and authors",
     );
-}
-
-function covers(
-  range: NameRange,
-  key: Uint8Array | undefined,
-  prefix: Uint8Array = noBytes,
-): boolean {
-  if (key !== undefined) return startsWith(key, prefix) && isIn(range, toMapKey(key));
-  return overlaps(range, namesOf({ from: prefix, to: endOf(prefix) }));
-}
-
-export function startsWith(bytes: Uint8Array, prefix: Uint8Array): boolean {
-  return equalBytes(bytes.subarray(0, prefix.byteLength), prefix);
 }
 
 function generationOf(kind: FolderKind, { epoch, term }: FilterFlags): number | undefined {

@@ -6,6 +6,7 @@ import { wallOf } from '../../src/chain/ledger/log-time.js';
 import { isArchive } from '../../src/copy/archive/open.js';
 import type { FolderKind } from '../../src/log/directory/data-folder.js';
 import { isIn } from '../../src/model/operations/key-range.js';
+import { KeySelection } from '../../src/model/operations/key-selection.js';
 import { traceIdOf } from '../../src/rpc/streams/trace-context.js';
 import { ArchiveLog, type ArchiveLogFlags } from './archive-log.js';
 import { byText, deletionIn, type EntryView, entryJson, partsOf, viewOf, whatOf } from './entry.js';
@@ -14,7 +15,7 @@ import { describeDamage, LogFolder } from './folder.js';
 import { tellStart } from './start.js';
 import type { LogIo } from './verb.js';
 
-export interface HistoryFlags extends FilterFlags, ArchiveLogFlags {
+export interface HistoryFlags extends Omit<FilterFlags, 'keys'>, ArchiveLogFlags {
   readonly key: Uint8Array;
   readonly skipDamaged: boolean;
   readonly output: 'table' | 'json';
@@ -24,7 +25,7 @@ export interface HistoryFlags extends FilterFlags, ArchiveLogFlags {
 export async function history(dir: string, flags: HistoryFlags, io: LogIo): Promise<number> {
   const folder = await (isArchive(dir) ? ArchiveLog.open(dir, flags, io.say) : LogFolder.open(dir));
   const { kind } = folder.identity;
-  const filter = filterOf(kind, flags);
+  const filter = filterOf(kind, { ...flags, keys: new KeySelection({ keys: [flags.key] }) });
   const skipped = flags.skipDamaged ? io.damaged(describeDamage) : undefined;
   await tellStart(folder, io.say);
   const progress = io.progress(await folder.lastIndex());

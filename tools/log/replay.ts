@@ -1,4 +1,5 @@
 import { Metadata } from '@grpc/grpc-js';
+import { toMapKey } from '../../src/base/bytes.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { exitCodes } from '../../src/base/exit-codes.js';
 import { withoutHttpProxy } from '../../src/base/http-proxy.js';
@@ -10,11 +11,13 @@ import { ChainClient, type InspectResponse } from '../../src/gen/keychaindb/v1/c
 import { EntryId, type Envelope } from '../../src/gen/keychaindb/v1/log.js';
 import type { FolderKind } from '../../src/log/directory/data-folder.js';
 import { origin } from '../../src/log/event-log.js';
+import { isIn } from '../../src/model/operations/key-range.js';
+import type { KeySelection } from '../../src/model/operations/key-selection.js';
 import { credentialsOf } from '../../src/net/tls/grpc-credentials.js';
 import { clientConnector } from '../../src/net/tls/secure-connector.js';
 import { ArchiveLog, type ArchiveLogFlags } from './archive-log.js';
-import { type EntryView, entryHeader, entryObject, entryRow, partsOf, viewOf } from './entry.js';
-import { badFlag, type FilterFlags, filterOf, startsWith } from './filter.js';
+import { entryHeader, entryObject, entryRow, partsOf, viewOf } from './entry.js';
+import { badFlag, filterOf } from './filter.js';
 import { LogFolder, type LogSource } from './folder.js';
 import { type LogState, type StateChange, stateOf } from './state.js';
 import type { LogIo } from './verb.js';
@@ -26,8 +29,7 @@ export interface ReplayFlags extends ArchiveLogFlags {
   readonly toRevision?: number;
   readonly toTime?: number;
   readonly step: boolean;
-  readonly key?: Uint8Array;
-  readonly prefix?: Uint8Array;
+  readonly keys?: KeySelection | undefined;
   /** Print the state itself, as one JSON document. */
   readonly state: boolean;
   /** gRPC address of a running node that must have the same hash. */
@@ -64,7 +66,7 @@ export async function replay(dir: string, flags: ReplayFlags, io: LogIo): Promis
   const until = flags.until ?? live?.hashedAt?.index ?? end ?? Number.MAX_SAFE_INTEGER;
   const filter = filterOf(kind, flags);
   const state = await stateOf(folder, {
-    keepsValues: flags.step || flags.state || flags.key !== undefined,
+    keepsValues: flags.step || flags.state || Boolean(flags.keys?.keys.length),
   });
   const from = state.at.index;
   const progress = io.progress(until);
@@ -86,7 +88,7 @@ export async function replay(dir: string, flags: ReplayFlags, io: LogIo): Promis
         : `${entryRow(kind, wanted)}\n${' '.repeat(12)}${before.text || 'nothing'}  ⇒  ${note || after.text || 'nothing'}`;
     await io.out.line(line);
   };
-  const steps = flags.step ? { each, keyOf: wantedKey(kind, flags) } : {};
+  const steps = flags.step ? { each, keyOf: wantedKey(kind, flags.keys) } : {};
   await foldTo(folder, state, { until, revision: flags.toRevision, time: flags.toTime }, io, steps);
   progress.end(state.at.index - from);
   await folder.close();
@@ -111,15 +113,17 @@ export interface Folding {
   readonly isAfter?: (entry: Envelope) => boolean;
 }
 
-/** The first key of an entry that the flags select. */
-export function wantedKey(
-  kind: FolderKind,
-  { key, prefix }: Pick<FilterFlags, 'key' | 'prefix'>,
-): Folding['keyOf'] {
-  if (kind !== 'node' || (key ?? prefix) === undefined) return undefined;
-  const isWanted = ({ name }: EntryView): boolean =>
-    name !== undefined && startsWith(name, prefix ?? name);
-  return (entry) => key ?? partsOf(viewOf(kind, entry)).find(isWanted)?.name;
+/** The first selected key of an entry. A large deletion names none, and may cover a key that was named. */
+export function wantedKey(kind: FolderKind, keys: KeySelection | undefined): Folding['keyOf'] {
+  if (kind !== 'node' || keys === undefined) return undefined;
+  return (entry) => {
+    const view = viewOf(kind, entry);
+    const isCovered = (key: Uint8Array): boolean =>
+      view.deleted?.some((range) => isIn(range, toMapKey(key))) === true;
+    return (
+      partsOf(view).find(({ name }) => name && keys.has(name))?.name ?? keys.keys.find(isCovered)
+    );
+  };
 }
 
 /** A state by its log index, revision or wall time. The earliest of them counts. */
@@ -206,22 +210,22 @@ export function missing(folder: LogSource, { at }: LogState, wanted: number): Ke
 async function summary(
   folder: LogSource,
   state: LogState,
-  { key, output }: ReplayFlags,
+  { keys, output }: ReplayFlags,
   io: LogIo,
 ): Promise<void> {
   const { at, hash, figures } = state;
   const { id, kind } = folder.identity;
   const generation = kind === 'node' ? 'epoch' : 'term';
-  const part = key === undefined ? undefined : state.part(key);
+  const parts = keys?.keys.map((key) => state.part(key)) ?? [];
   if (output === 'json') {
     const place = { index: at.index, [generation]: at.generation };
-    const found = part === undefined ? {} : { found: part.json };
-    await io.out.line(JSON.stringify({ id, ...place, ...figures, ...found, hash }));
+    for (const part of parts.length > 0 ? parts : [undefined])
+      await io.out.line(JSON.stringify({ id, ...place, ...figures, found: part?.json, hash }));
     return;
   }
   const place = `${id} at entry ${at.index} of ${generation} ${at.generation}`;
   await io.out.line(`${place}: ${state.summary}`);
-  if (part !== undefined) await io.out.line(part.text || 'the key is not there');
+  for (const part of parts) await io.out.line(part.text || 'the key is not there');
   await io.out.line(`hash ${hash}`);
 }
 

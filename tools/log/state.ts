@@ -44,6 +44,8 @@ export interface LogState {
   readonly summary: string;
   /** The whole state as one JSON document, in pieces; only keys that are wanted. */
   json(isWanted: (key: Uint8Array) => boolean): Iterable<string>;
+  /** The same keys, each as one line of JSON. A coordinator's state is one line. */
+  jsonLines(isWanted: (key: Uint8Array) => boolean): Iterable<string>;
   /** The object of a key, or the member with an id. */
   part(key: Uint8Array): Part;
   /** Of all keys, as `toMapKey` gives them. */
@@ -118,14 +120,20 @@ class ChainLogState implements LogState {
     const { committedRevision: revision } = this.replay.ledger;
     yield `{"index":${index},"revision":${revision},"epoch":${generation},"objects":[`;
     let separator = '\n';
-    for (const name of [...this.replay.objects.keys()].sort()) {
-      const key = fromMapKey(name);
-      const object = this.replay.objects.get(name);
-      if (object === undefined || !isWanted(key)) continue;
-      yield `${separator}${JSON.stringify({ ...jsonOf('key', key), ...objectJson(object) })}`;
+    for (const line of this.jsonLines(isWanted)) {
+      yield separator + line.trimEnd();
       separator = ',\n';
     }
     yield '\n]}\n';
+  }
+
+  *jsonLines(isWanted: (key: Uint8Array) => boolean): Iterable<string> {
+    for (const name of [...this.replay.objects.keys()].sort()) {
+      const key = fromMapKey(name);
+      const object = this.replay.objects.get(name);
+      if (object !== undefined && isWanted(key))
+        yield `${JSON.stringify({ ...jsonOf('key', key), ...objectJson(object) })}\n`;
+    }
   }
 
   names(): Iterable<string> {
@@ -206,6 +214,10 @@ class RegistryLogState implements LogState {
       incarnations: Object.fromEntries([...incarnations].sort()),
     };
     yield `${JSON.stringify(state)}\n`;
+  }
+
+  jsonLines(): Iterable<string> {
+    return this.json();
   }
 
   names(): Iterable<string> {

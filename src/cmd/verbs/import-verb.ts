@@ -17,32 +17,33 @@ import {
   type Progress,
   type Report,
 } from '../../copy/import/import.js';
+import { countSelected, readState } from '../../copy/past/cluster.js';
 import type { RangeEntry } from '../../gen/keychaindb/v1/kv.js';
+import { KeySelection } from '../../model/operations/key-selection.js';
 import type { FlagsOf } from '../flags/command.js';
 import { hostPorts } from '../flags/parsers.js';
+import { selectionFlags, selectionOf } from '../flags/selection-flags.js';
 import { claimStdin, isStdin } from '../terminal/input.js';
 import { print, printPaced, terminalWidth } from '../terminal/output.js';
 import { stopSignal } from '../terminal/process.js';
 import type { ClientFlags } from './client-command.js';
 import { clientCommand } from './client-command.js';
 import { etcdAddressOf, etcdLoginFlags } from './etcd-login.js';
-import { countKeys } from './read-verbs.js';
-
-/** Keys in one answer, and milliseconds that it may take. */
-const page = { limit: 1_000, timeoutMs: 60_000 };
 
 export const exportVerb = clientCommand('export', {
   help: 'Print keys and values as lines of JSON, as of one revision.',
-  flags: { '--prefix <prefix>': { help: 'Export only the keys with this prefix.' } },
-  examples: ['export --prefix app/ > app.jsonl'],
+  flags: selectionFlags,
+  examples: ['export --prefix app/ > app.jsonl', 'export --namespace shop > shop.jsonl'],
   // An argument might be meant as a file. Taken as a prefix, it would export nothing, and succeed.
   adapt: (added) => added.showHelpAfterError('(usage: keychaindb export --prefix PREFIX > FILE)'),
-  async run(client, _, { prefix = '' }) {
-    const total = await countKeys(client, prefix);
+  async run(client, _, flags) {
+    const keys = selectionOf([], flags) ?? KeySelection.all;
+    const total = await countSelected(client, keys);
+    const { entries } = await readState(client, keys, { revision: 0 });
     const progress = new ProgressBar({ unit: 'keys exported', total, printsData: true });
     let count = 0;
     async function* counted(): AsyncIterable<RangeEntry> {
-      for await (const entry of client.entries({ ...page, prefix })) {
+      for await (const entry of entries) {
         count += 1;
         progress.at(count);
         yield entry;

@@ -1,23 +1,14 @@
 import { InvalidArgumentError } from 'commander';
 import type { FilterFlags } from '../../../tools/log/filter.js';
 import type { LogIo } from '../../../tools/log/verb.js';
-import { fromBase64 } from '../../api/json/json.js';
 import { fromHex } from '../../base/bytes.js';
-import { KeychainError } from '../../base/errors.js';
 import { parseTraceId } from '../../rpc/streams/trace-context.js';
 import { archiveReadFlags } from '../flags/archive-flags.js';
 import type { FlagsOf } from '../flags/command.js';
 import { command, group } from '../flags/command.js';
-import {
-  duration,
-  hostPort,
-  isBareNumber,
-  list,
-  millisecondsOf,
-  missingUnit,
-  size,
-  wholeNumber,
-} from '../flags/parsers.js';
+import { several } from '../flags/flag-input.js';
+import { duration, hostPort, list, size, wholeNumber, zonedTime } from '../flags/parsers.js';
+import { keyIn, selectionFlags, selectionOf, texts } from '../flags/selection-flags.js';
 import { outputFlags } from './client-command.js';
 
 /* `keychaindb log …`: the code is in tools/log/, and is loaded only when it is needed. */
@@ -33,14 +24,13 @@ const logArgument = {
 } as const;
 const skipFlags = { '--skip-damaged': { help: 'Skip damaged records.', default: false } } as const;
 
-/** Keys are bytes; on a command line they are text, or base64 with `--base64`. */
 const keyFlags = {
   '--key <key>': {
-    help: "Select this key, or in a coordinator's log this member.",
+    help: "Select this key, or in a coordinator's log this member. You can repeat this flag.",
+    parse: texts,
     variable: false,
   },
-  '--prefix <prefix>': { help: 'Select the keys with this prefix.' },
-  '--base64': { help: 'Read --key and --prefix as base64.', default: false },
+  ...selectionFlags,
 } as const;
 
 const revisionNumber = { parse: wholeNumber(1), variable: false } as const;
@@ -54,7 +44,7 @@ const endFlags = {
   },
   '--to-time <time>': {
     help: "End at the state at this time, such as 2026-11-23T10:00:00Z or '10m ago'.",
-    parse: time,
+    parse: zonedTime,
     conflicts: 'toRevision',
     variable: false,
   },
@@ -63,9 +53,13 @@ const endFlags = {
 const filterFlags = {
   '--type <type,…>': {
     help: 'Select the entries of these types. put and delete also select the writes within transactions, and the ends of leases.',
-    parse: list,
+    parse: several((text) => list(text)),
   },
-  '--by <author>': { help: 'Select the entries of this user or address.', variable: false },
+  '--by <author>': {
+    help: 'Select the entries of this user or address. You can repeat this flag.',
+    parse: texts,
+    variable: false,
+  },
   '--revision <revision>': { help: 'Select the entries of this revision.', ...revisionNumber },
   '--from-revision <revision>': {
     help: 'Begin at this revision.',
@@ -88,9 +82,9 @@ const filterFlags = {
   '--trace <id>': { help: 'Select the entries of this trace.', parse: traceId },
   '--since <time>': {
     help: "Select the entries at or after this time, such as 2026-11-23T10:00:00Z or '10m ago'.",
-    parse: time,
+    parse: zonedTime,
   },
-  '--before <time>': { help: 'Select the entries before this time.', parse: time },
+  '--before <time>': { help: 'Select the entries before this time.', parse: zonedTime },
 } as const;
 
 const dump = command('dump', {
@@ -186,7 +180,7 @@ const bisect = command('bisect', {
   args: dirArgument,
   flags: {
     '--check <command>': {
-      help: 'Run this shell command on each tested state, which comes as JSON on stdin.',
+      help: 'Run this shell command on each tested state, which comes on stdin with one line of JSON for each key.',
       required: true,
     },
     '--from <entry>': {
@@ -205,7 +199,7 @@ const bisect = command('bisect', {
     },
     '--from-time <time>': {
       help: 'Begin at the state at this time.',
-      parse: time,
+      parse: zonedTime,
       conflicts: 'fromRevision',
       variable: false,
     },
@@ -238,7 +232,7 @@ const history = command('history', {
   },
   async run({ dir, key }, flags) {
     const { history } = await import('../../../tools/log/history.js');
-    await runTool((io) => history(dir, { ...flags, key: bytesOf(key, flags.base64) }, io));
+    await runTool((io) => history(dir, { ...flags, key: keyIn(key, flags.base64) }, io));
   },
 });
 
@@ -280,23 +274,10 @@ async function runTool(tool: (io: LogIo) => Promise<number>): Promise<never> {
   return runVerb(tool);
 }
 
-/** The flags, with the keys as bytes. */
-function withKeys<Flags extends FlagsOf<typeof keyFlags>>({
-  key,
-  prefix,
-  ...rest
-}: Flags): Omit<Flags, 'key' | 'prefix'> & Pick<FilterFlags, 'key' | 'prefix'> {
-  return {
-    ...rest,
-    ...(key !== undefined && { key: bytesOf(key, rest.base64) }),
-    ...(prefix !== undefined && { prefix: bytesOf(prefix, rest.base64) }),
-  };
-}
-
-function bytesOf(text: string, isBase64: boolean): Uint8Array {
-  const bytes = isBase64 ? fromBase64(text) : new TextEncoder().encode(text);
-  if (bytes !== undefined) return bytes;
-  throw new KeychainError('BAD_REQUEST', `"${text}" is not base64`, { field: '--base64' });
+function withKeys<Flags extends FlagsOf<typeof keyFlags>>(
+  flags: Flags,
+): Flags & Pick<FilterFlags, 'keys'> {
+  return { ...flags, keys: selectionOf(flags.key ?? [], flags) };
 }
 
 function traceId(text: string): string {
@@ -314,17 +295,4 @@ function request(text: string): NonNullable<FilterFlags['request']> {
     throw new InvalidArgumentError('CLIENT[:SEQ] is wanted, a client has 32 hexadecimal digits.');
   }
   return { clientId: clientId.toLowerCase(), seq: number };
-}
-
-/** Reads a moment, or how long ago it was. */
-function time(text: string): number {
-  // Date.parse reads "10" as October 2001. Four digits are a year.
-  if (isBareNumber(text) && !/^\d{4}$/.test(text)) throw missingUnit(text);
-  const ago = /^((?:[\d.]+ ?[a-z]+ ?)+?)(?: ago)?$/.exec(text)?.[1];
-  if (ago !== undefined) return Date.now() - millisecondsOf(ago);
-  const moment = Date.parse(text);
-  if (Number.isNaN(moment)) {
-    throw new InvalidArgumentError('2026-11-23T10:00:00Z, or 30s, 10m, 2h, 1d (ago) is wanted.');
-  }
-  return moment;
 }

@@ -1,26 +1,15 @@
-import { spawn } from 'node:child_process';
-import { changesJson, getJson, rangeEntryJson } from '../../api/json/json.js';
-import { authorText } from '../../base/author-text.js';
+import { getJson, rangeEntryJson } from '../../api/json/json.js';
 import { KeychainError } from '../../base/errors.js';
-import { shown, textOrNot } from '../../base/output-text.js';
-import { escaped, say, textFor } from '../../base/terminal-text.js';
-import type {
-  KeyChange,
-  KeychainClient,
-  RangeEntry,
-  RangeOptions,
-  ReadOptions,
-  WatchOptions,
-} from '../../client/client.js';
+import { escaped, textFor } from '../../base/terminal-text.js';
+import type { KeychainClient, RangeEntry, RangeOptions, ReadOptions } from '../../client/client.js';
 import type { KeysInOrder } from '../../model/operations/transaction.js';
 import type { FlagsOf } from '../flags/command.js';
 import { wholeNumber } from '../flags/parsers.js';
 import { shellCall } from '../terminal/input.js';
-import { output, print, terminalWidth } from '../terminal/output.js';
+import { output, print } from '../terminal/output.js';
 import type { ClientFlags } from './client-command.js';
 import { clientCommand } from './client-command.js';
-import { etcdRangeJson, etcdWatchJson, writeOutFlag } from './etcdctl-output.js';
-import { exitCodeOfChild } from './lock-verbs.js';
+import { etcdRangeJson, writeOutFlag } from './etcdctl-output.js';
 
 const limitFlag = {
   '--limit <count>': {
@@ -31,7 +20,7 @@ const limitFlag = {
   },
 } as const;
 /** etcdctl's name of `--revision`, where 0 means the newest. */
-const revFlag = {
+export const revFlag = {
   '--rev <revision>': {
     help: "This is etcdctl's name for --revision.",
     parse: wholeNumber(0),
@@ -122,70 +111,6 @@ export const ls = clientCommand('ls', {
   run(client, { prefix = '' }, flags) {
     const options = { ...readOptionsOf(flags), prefix, keysOnly: true };
     return (flags.count ? printCount : printRange)(client, options, flags);
-  },
-});
-
-export const watch = clientCommand('watch', {
-  help: 'Print the changes of a key, or of the keys from <key> up to a second one.',
-  args: {
-    '<key>': {},
-    '[command...]': {
-      help: 'The command after -- runs for each change, with ETCD_WATCH_KEY, _VALUE, _REVISION and _EVENT_TYPE set.',
-    },
-  },
-  flags: {
-    '--prefix': {
-      help: 'Watch all keys that begin with <key>.',
-      default: false,
-      variable: false,
-    },
-    '--revision <revision>': {
-      help: 'Begin with the changes of this revision.',
-      parse: wholeNumber(1),
-    },
-    ...revFlag,
-    '--previous': { help: 'Show the replaced values, too.', default: false },
-    '--prev-kv': {
-      help: "This is etcdctl's name for --previous.",
-      default: false,
-      variable: false,
-    },
-    '--authors': {
-      help: 'Show when and by whom each change was made. Only the role root sees authors.',
-      default: false,
-      variable: false,
-    },
-    ...writeOutFlag,
-  },
-  examples: [
-    'watch app/ --prefix',
-    'watch app/ --prefix --revision 30 --authors -o json',
-    'watch app/config -- systemctl reload app',
-  ],
-  async run(client, { key, command: words }, flags) {
-    const { prefix, revision = flags.rev || undefined, output } = flags;
-    // Commander drops the `--` between the end of a range and the command.
-    const dashes = process.argv.indexOf('--');
-    const before =
-      dashes < 0 ? words.length : Math.max(0, words.length - (process.argv.length - dashes - 1));
-    const [[end, ...more], command] = [words.slice(0, before), words.slice(before)];
-    if (more.length > 0 || (words.length > 0 && shellCall() !== undefined)) {
-      const message =
-        'watch takes a key or two; a command follows after --. In keychaindb shell it takes one key';
-      throw new KeychainError('BAD_REQUEST', message);
-    }
-    const options: WatchOptions = {
-      ...(rangeOf(key, end, { prefix, fromKey: false }) ?? { key }),
-      ...(revision !== undefined && { revision }),
-      previous: flags.previous || flags.prevKv,
-      withAuthor: flags.authors,
-    };
-    for await (const told of client.watch(options)) {
-      if (flags.writeOut === 'json') print(etcdWatchJson(told.revision, told.changes));
-      else if (output === 'json') print(changesJson(told.revision, told.changes));
-      else for (const change of told.changes) print(textOf(change));
-      if (command.length > 0) for (const change of told.changes) await runFor(change, command);
-    }
   },
 });
 
@@ -285,45 +210,4 @@ async function printAsEtcdctl(
     if (entries.push(entry) === limit) break;
   }
   print(etcdRangeJson(revision, entries, count));
-}
-
-/** Linux takes 128 KiB in one variable, its name included. */
-const variableBytesMax = 120 << 10;
-
-/** The variables have the names that etcdctl gives them. The value comes on stdin, too, where it can be binary or large. */
-async function runFor(
-  change: KeyChange,
-  [program = '', ...args]: readonly string[],
-): Promise<void> {
-  const variable = (bytes: Uint8Array): string | undefined =>
-    bytes.includes(0) || bytes.length > variableBytesMax ? undefined : textOrNot(bytes);
-  const child = spawn(program, args, {
-    stdio: ['pipe', 'inherit', 'inherit'],
-    env: {
-      ...process.env,
-      ETCD_WATCH_REVISION: `${change.revision}`,
-      ETCD_WATCH_EVENT_TYPE: change.deleted ? 'DELETE' : 'PUT',
-      ETCD_WATCH_KEY: variable(change.key),
-      ETCD_WATCH_VALUE: variable(change.value),
-    },
-  });
-  // The command need not read the value.
-  child.stdin.on('error', () => child.stdin.destroy()).end(change.value);
-  const code = await exitCodeOfChild(child, program);
-  if (code !== 0) say(`${program} exited with ${code} at revision ${change.revision}`);
-}
-
-/** Revision, key and value on one line. */
-function textOf({ revision, key, deleted, value, previous, time, author }: KeyChange): string {
-  const origin =
-    time === undefined
-      ? ''
-      : `${new Date(time).toJSON()}  ${escaped(authorText(author)).padEnd(24)}  `;
-  const room = Math.floor(
-    Math.max(terminalWidth() - 16 - origin.length, origin === '' ? 0 : 48) /
-      (previous === undefined ? 2 : 3),
-  );
-  const now = deleted ? 'deleted' : shown(value, room);
-  const before = previous === undefined ? '' : `  before: ${shown(previous.value, room)}`;
-  return `${String(revision).padEnd(10)}  ${origin}${shown(key, room)}  ${now}${before}`;
 }

@@ -3,12 +3,11 @@ import { toBase64 } from '../../base/bytes.js';
 import { textOrHex } from '../../base/output-text.js';
 import { counted } from '../../base/progress.js';
 import { escaped, say } from '../../base/terminal-text.js';
-import type { LastChange, LastChanges } from '../../copy/undo/authors.js';
+import { type LastChange, type LastChanges, summaryOf } from '../../copy/undo/authors.js';
 import { differenceOf } from '../../copy/undo/difference.js';
 import type { Plan, Step } from '../../copy/undo/undo.js';
 import { printPaced } from '../terminal/output.js';
 import type { ClientFlags } from './client-command.js';
-import { summaryOf } from './undo-authors.js';
 
 type Format = Pick<ClientFlags, 'output'> & { readonly showSecrets?: boolean | undefined };
 
@@ -42,6 +41,7 @@ export class Preview {
     if (writes > differencesMax) return printDetails(['(--output json has the further values)']);
     await printDetails([
       ...(last === undefined ? [] : [changeText(last)]),
+      ...(step.losesLease ? ['it loses its lease'] : []),
       ...differenceOf(step, this.#format),
     ]);
   }

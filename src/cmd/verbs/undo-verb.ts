@@ -1,49 +1,40 @@
-import { fromBase64 } from '../../api/json/json.js';
+import { pause, systemClock } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
 import { exitCodes } from '../../base/exit-codes.js';
 import { counted, Progress } from '../../base/progress.js';
-import { atOnce } from '../../base/sequences.js';
+import type { Sequence } from '../../base/sequences.js';
 import { option, quoted } from '../../base/shell-command.js';
 import { say } from '../../base/terminal-text.js';
 import type { KeychainClient } from '../../client/client.js';
-import {
-  clockAheadMs,
-  type Moment,
-  readHistory,
-  type StateAt,
-  targetOf,
-  wasWrittenAfter,
-} from '../../copy/undo/cluster.js';
+import type { Moment } from '../../copy/past/cluster.js';
+import { targetOf } from '../../copy/undo/cluster.js';
+import { changesIn, type PreparedUndo, prepareUndo } from '../../copy/undo/prepare.js';
 import { StoredBatches } from '../../copy/undo/stored-batches.js';
 import {
-  applyBatch,
+  applyWaves,
   type Batch,
   type KeyEntry,
-  kubernetesWarning,
   Plan,
   type State,
   type Step,
   sparingDeletions,
 } from '../../copy/undo/undo.js';
-import { archiveReadFlags } from '../flags/archive-flags.js';
 import type { FlagsOf } from '../flags/command.js';
 import { pastTime, wholeNumber } from '../flags/parsers.js';
+import { selectionFlags, selectionOf, texts } from '../flags/selection-flags.js';
 import { askToContinue, isAtTerminal } from '../terminal/input.js';
 import { ownName } from '../terminal/local-processes.js';
 import { output } from '../terminal/output.js';
 import { type ClientFlags, clientCommand, clientFlags, flagsToReach } from './client-command.js';
-import { archiveOption, openClusterArchive } from './past-changes.js';
+import { clusterTime, notice, pastFlags, pastOf } from './past-flags.js';
 import { showSecretsFlag } from './read-verbs.js';
-import { readAllChanges, readKnownChanges } from './undo-authors.js';
 import { lineOf, Preview } from './undo-preview.js';
 
 const undoFlags = {
-  '--prefix <prefix>': {
-    help: "Undo the keys with this prefix; '' means all keys.",
-    required: true,
-    variable: false,
-  },
-  '--base64': { help: 'Read --prefix as base64.', variable: false },
+  ...selectionFlags,
+  // A variable that was set for `export` must not widen an undo.
+  '--prefix <prefix>': { ...selectionFlags['--prefix <prefix>'], variable: false },
+  '--base64': { ...selectionFlags['--base64'], variable: false },
   '--to-revision <revision>': {
     help: 'Go back to the state of this revision.',
     parse: wholeNumber(1),
@@ -56,7 +47,8 @@ const undoFlags = {
     variable: false,
   },
   '--by <author>': {
-    help: 'Only take back the changes of this user or address, by default in all history. Keys that others have changed since stay.',
+    help: 'Only take back the changes of this user or address, by default in all history. Keys that others have changed since stay. You can repeat this flag.',
+    parse: texts,
     conflicts: 'timeline',
     variable: false,
   },
@@ -71,150 +63,105 @@ const undoFlags = {
   },
   '--apply': { help: 'Write the changes. Without this flag, only show them.', variable: false },
   '-y, --yes': { help: 'Do not ask for confirmation at a terminal.', variable: false },
-  '--archive <url>': {
-    help: 'Read the past state from this archive if the cluster has compacted it.',
-  },
-  ...archiveReadFlags,
+  ...pastFlags,
   ...showSecretsFlag,
 } as const;
 
 type Flags = ClientFlags & FlagsOf<typeof undoFlags>;
 
 const batchesAtOnce = 4;
-/** A time further ahead than clocks differ has a wrong date or zone. */
-const aheadMsMax = 60_000;
 
 export const undo = clientCommand('undo', {
-  help: 'Give the keys of a prefix their past values, and delete those that were created since.',
+  help: 'Give keys their past values, and delete those that were created since.',
+  args: { '[keys...]': { help: 'Undo these keys, and those of --prefix and --namespace.' } },
   flags: undoFlags,
   examples: [
     "undo --prefix app/ --to-time '10m ago'",
-    "undo --prefix app/ --by bob --to-time '1h ago'",
+    "undo app/mode --prefix jobs/ --by bob --to-time '1h ago'",
+    'undo --namespace shop',
   ],
-  async run(client, _, flags) {
-    const prefix = flags.base64 ? fromBase64(flags.prefix) : Buffer.from(flags.prefix);
-    if (prefix === undefined) throw new KeychainError('BAD_REQUEST', '--prefix is not base64');
-    const past = await readPast(client, prefix, flags);
-    const present = await readPresent(client, prefix, flags);
-    const plan = new Plan();
-    const asks = flags.apply === true && flags.asOf === undefined && !flags.yes && isAtTerminal();
-    const progress = new Progress({ unit: 'past keys read', printsData: !flags.apply || asks });
-    const isShown = !flags.apply || asks;
-    const period = { prefix, after: past.revision, through: present.revision };
-    const { by } = flags;
-    const changes =
-      by === undefined
-        ? isShown
-          ? await readKnownChanges(client, period, flags)
-          : undefined
-        : await readAllChanges(client, period, { ...flags, by });
-    const whole = {
-      past: counting(past.entries, progress),
-      present: present.entries,
-      onlyMissing: flags.onlyMissing === true,
-    };
-    const comparison = (by !== undefined && (await changes?.narrow(whole))) || whole;
-    const shown = new Preview(flags, changes);
-    const show = (step: Step) => isShown && shown.step(step, plan);
+  async run(client, { keys: named }, flags) {
+    const { asOf, by, timeline, apply = false, onlyMissing = false } = flags;
+    const keys = selectionOf(named, flags);
+    if (keys === undefined)
+      throw new KeychainError('BAD_REQUEST', 'name the keys to undo, a --prefix or a --namespace');
+    const asks = apply && asOf === undefined && !flags.yes && isAtTerminal();
+    const isShown = !apply || asks;
+    const sources = { past: pastOf(client, flags), clock: systemClock, notice };
+    const withAuthors = (isShown || by !== undefined) && (await seesAuthors(client, flags));
+    const to = await momentOf(client, flags);
+    const request = { keys, to, timeline, asOf, by, onlyMissing, withAuthors };
+    const prepared = await prepareUndo(request, sources);
+    const { past, present } = prepared;
     const [stored, checked] = [new StoredBatches(), new StoredBatches()];
     try {
-      for await (const batch of plan.batches(comparison, show)) {
-        if (flags.apply) await stored.add(batch);
-      }
-      const kept = await shown.end(isShown);
-      say(`from revision ${stateText(present)} back to ${stateText(past)}: ${plan.summary}${kept}`);
+      const plan = await planOf(prepared, { isShown, stored: apply ? stored : undefined }, flags);
       if (plan.writes === 0) return exitCodes.ok;
-      if (plan.writesKubernetes) say(kubernetesWarning);
-      const again = `${commandTo(past.revision, flags)} --as-of ${present.revision} --apply`;
-      if (!flags.apply) {
+      const sameState = { ...flags, toRevision: past.revision, asOf: present.revision };
+      const again = commandOf(named, { ...sameState, apply: true });
+      if (!apply) {
         say(`nothing was written. To write this: ${again}`);
         return exitCodes.ok;
       }
       if (asks) await askToContinue();
-      const { revision } = await readHistory(client, prefix, { revision: 0 });
-      const isStale = (asks || flags.asOf !== undefined) && revision > present.revision;
-      const wasWritten = (key: Uint8Array) => wasWrittenAfter(client, key, present.revision);
-      for await (const batch of isStale ? stored : [])
-        await checked.add(await sparingDeletions(batch, wasWritten));
+      const { revision } = await sources.past.stateAt(keys, { revision: 0 });
+      const isStale = (asks || asOf !== undefined) && revision > present.revision;
+      if (isStale) {
+        const since = await changesIn(
+          { keys, after: present.revision, through: revision },
+          sources,
+        );
+        for await (const batch of stored)
+          await checked.add(await sparingDeletions(batch, async (key) => since.has(key)));
+      }
       // Said before the first write, because an interrupt can come at any time.
-      const { onlyMissing, timeline, by: _by, ...sameKeys } = flags;
-      say(`to revert this undo: ${commandTo(revision, sameKeys)}`);
-      return await write(
-        client,
-        { batches: isStale ? checked : stored, total: plan.writes, again },
-        flags,
-      );
+      const { onlyMissing: _, timeline: _timeline, by: _by, asOf: _asOf, ...sameKeys } = flags;
+      const back = commandOf(named, { ...sameKeys, toRevision: revision, apply: false });
+      say(`to revert this undo: ${back}`);
+      const waves = plan.waves(isStale ? checked : stored);
+      return await write(client, { waves, total: plan.writes, again }, flags);
     } finally {
       await Promise.all([stored.close(), checked.close()]);
     }
   },
 });
 
-function stateText({ revision, time }: StateAt): string {
-  return time === undefined ? `${revision}` : `${revision} (${new Date(time).toJSON()})`;
+/** Rejects if `--by` needs them in vain. */
+async function seesAuthors(client: KeychainClient, { by }: Flags): Promise<boolean> {
+  const { isRoot, caller } = await client.auth.status();
+  if (isRoot || by === undefined) return isRoot;
+  const message = `--by needs the role root, which user ${caller} lacks: only root sees authors`;
+  throw new KeychainError('NOT_PERMITTED', message);
 }
 
 async function momentOf(
   client: KeychainClient,
-  prefix: Uint8Array,
-  { toRevision, toTime, by }: Flags,
-): Promise<Moment> {
+  { toRevision, toTime }: Flags,
+): Promise<Moment | undefined> {
   if (toRevision !== undefined) return { revision: toRevision };
-  if (toTime === undefined && by !== undefined) {
-    const { historyFrom } = await client.history(prefix.length > 0 ? prefix : '/', { limit: 1 });
-    if (historyFrom > 1)
-      say(
-        `history begins at revision ${historyFrom}: for older changes, add --to-time and ${await archiveOption(client)}`,
-      );
-    return { revision: Math.max(1, historyFrom) };
-  }
-  if (toTime === undefined) {
-    const message = `name the past state with --to-revision or --to-time; \`${ownName()} history KEY\` lists the revisions of a key`;
-    throw new KeychainError('BAD_REQUEST', message);
-  }
-  const aheadMs = clockAheadMs((await client.chainStatus()).nodes, Date.now());
-  if (aheadMs !== 0) {
-    const how = `${Math.round(Math.abs(aheadMs) / 1_000)} s ${aheadMs > 0 ? 'ahead of' : 'behind'}`;
-    say(`this machine's clock is ${how} the cluster's: --to-time goes by the cluster's`);
-  }
-  const time = toTime.time - (toTime.isRelative ? aheadMs : 0);
-  if (time <= Date.now() - aheadMs + aheadMsMax) return { time: Math.max(0, Math.floor(time)) };
-  const message = `--to-time ${new Date(time).toISOString()} is in the future: check its date and zone`;
-  throw new KeychainError('BAD_REQUEST', message);
+  return toTime && { time: await clusterTime(client, '--to-time', toTime) };
 }
 
-/** History comes first, unless a timeline is named: a revision of another timeline is another state. */
-async function readPast(
-  client: KeychainClient,
-  prefix: Uint8Array,
+/** Compares the states, and prints the steps and their summary. */
+async function planOf(
+  { past, present, comparison, changes }: PreparedUndo,
+  { isShown, stored }: { readonly isShown: boolean; readonly stored: StoredBatches | undefined },
   flags: Flags,
-): Promise<StateAt> {
-  const { archive: url, timeline } = flags;
-  const moment = await momentOf(client, prefix, flags);
-  try {
-    if (timeline === undefined) return await readHistory(client, prefix, moment);
-  } catch (thrown) {
-    const { reason, message } = KeychainError.from(thrown);
-    if (reason !== 'COMPACTED') throw thrown;
-    if (url === undefined)
-      throw new KeychainError(
-        reason,
-        `${message}; ${await archiveOption(client)} reads older states`,
-      );
-    say(`${message}; reading the archive`);
-  }
-  if (url === undefined) throw new KeychainError('BAD_REQUEST', '--timeline needs --archive');
-  const { readKeys } = await import('../../copy/archive/reader.js');
-  const { archive, ...place } = await openClusterArchive(client, url, flags);
-  return readKeys(archive, { ...moment, ...place, prefix }).finally(() => archive.close());
+): Promise<Plan> {
+  const plan = new Plan();
+  const progress = new Progress({ unit: 'past keys read', printsData: isShown });
+  const preview = new Preview(flags, changes);
+  const show = (step: Step) => isShown && preview.step(step, plan);
+  const states = { ...comparison, past: counting(comparison.past, progress) };
+  for await (const batch of plan.batches(states, show)) await stored?.add(batch);
+  const kept = await preview.end(isShown);
+  say(`from revision ${stateText(present)} back to ${stateText(past)}: ${plan.summary}${kept}`);
+  if (plan.warning !== undefined) say(plan.warning);
+  return plan;
 }
 
-function readPresent(client: KeychainClient, prefix: Uint8Array, flags: Flags): Promise<StateAt> {
-  return readHistory(client, prefix, { revision: flags.asOf ?? 0 }).catch((thrown: unknown) => {
-    const { reason, message } = KeychainError.from(thrown);
-    if (reason !== 'COMPACTED' && reason !== 'REVISION_NOT_FOUND') throw thrown;
-    throw new KeychainError(reason, `--as-of: ${message}; make a new preview without --as-of`);
-  });
+function stateText({ revision, time }: PreparedUndo['past']): string {
+  return time === undefined ? `${revision}` : `${revision} (${new Date(time).toJSON()})`;
 }
 
 async function* counting(entries: State, progress: Progress): AsyncIterable<KeyEntry> {
@@ -227,7 +174,7 @@ async function* counting(entries: State, progress: Progress): AsyncIterable<KeyE
 }
 
 interface Writes {
-  readonly batches: AsyncIterable<Batch>;
+  readonly waves: readonly Sequence<Batch>[];
   readonly total: number;
   /** The command that repeats them. */
   readonly again: string;
@@ -235,18 +182,22 @@ interface Writes {
 
 async function write(
   client: KeychainClient,
-  { batches, total, again }: Writes,
+  { waves, total, again }: Writes,
   flags: Flags,
 ): Promise<number> {
   const progress = new Progress({ unit: 'keys restored', total });
   let [restored, kept] = [0, 0];
-  await atOnce(batches, batchesAtOnce, async (batch) => {
-    const conflicts = await applyBatch(targetOf(client), batch);
-    restored += batch.length - conflicts.length;
-    kept += conflicts.length;
-    // Not to stdout: a reader that closes the pipe would end the process between two batches.
-    for (const { key } of conflicts) say(lineOf('conflict', key, flags));
-    progress.at(restored + kept);
+  await applyWaves(waves, {
+    target: targetOf(client),
+    batchesAtOnce,
+    pause: (milliseconds) => pause(systemClock, milliseconds),
+    written(batch, conflicts) {
+      restored += batch.length - conflicts.length;
+      kept += conflicts.length;
+      // Not to stdout: a reader that closes the pipe would end the process between two batches.
+      for (const { key } of conflicts) say(lineOf('conflict', key, flags));
+      progress.at(restored + kept);
+    },
   }).catch((thrown: unknown) => {
     const { reason, message } = KeychainError.from(thrown);
     const done = `At least ${counted(restored)} of ${counted(total)} keys are restored`;
@@ -258,8 +209,8 @@ async function write(
   return kept === 0 ? exitCodes.ok : exitCodes.notFound;
 }
 
-/** A preview of the same keys in the same cluster. It names a revision, since "10m ago" moves. */
-function commandTo(revision: number, flags: Flags): string {
+/** An undo of the same keys in the same cluster. It names a revision, since "10m ago" moves. */
+function commandOf(keys: readonly string[], flags: Flags): string {
   const { '--endpoints': endpoints, ...login } = flagsToReach(flags);
   const isDefault =
     endpoints ===
@@ -271,13 +222,22 @@ function commandTo(revision: number, flags: Flags): string {
     '--archive-key-file': flags.archiveKeyFile,
     '--timeline': flags.timeline,
     '--prefix': flags.prefix,
+    '--namespace': flags.namespace,
+    '--etcd-prefix': flags.etcdPrefix,
     '--base64': flags.base64,
     '--by': flags.by,
     '--only-missing': flags.onlyMissing,
-    '--to-revision': String(revision),
+    '--to-revision': flags.toRevision?.toString(),
+    '--as-of': flags.asOf?.toString(),
+    '--apply': flags.apply,
   };
-  const words = Object.entries(given).flatMap(([name, value]) =>
-    typeof value === 'string' ? option(name, value) : value ? [name] : [],
-  );
-  return `${ownName()} undo ${words.map(quoted).join(' ')}`;
+  const words = Object.entries(given).flatMap(([name, value]) => {
+    if (typeof value === 'boolean') return value ? [name] : [];
+    return [value ?? []].flat().flatMap((each) => option(name, each));
+  });
+  // A key that begins with a dash would be read as a flag.
+  const all = keys.some((key) => key.startsWith('-'))
+    ? [...words, '--', ...keys]
+    : [...keys, ...words];
+  return `${ownName()} undo ${all.map(quoted).join(' ')}`;
 }

@@ -3,11 +3,10 @@ import { compareKeys, keyAfter } from '../../base/key-order.js';
 import { commandLine, option } from '../../base/shell-command.js';
 import { differenceOf } from '../../copy/undo/difference.js';
 import {
-  applyBatch,
+  applyWaves,
   type Batch,
   bytesOfStep,
   hasVersionAfter,
-  kubernetesWarning,
   Plan,
   type State,
   type Step,
@@ -109,7 +108,7 @@ export function RestoreQuestion({ close, ...props }: Props & { readonly close: (
   const folder = scope.prefix === '' ? <b>all keys</b> : <code>{scope.prefix}</code>;
   const details = (
     <>
-      {plan.writesKubernetes && <Alert text={kubernetesWarning} />}
+      {plan.warning && <Alert text={plan.warning} />}
       <Lines lines={lines} />
       <label class="check">
         <input
@@ -239,9 +238,14 @@ async function apply(
   const conflicts: Step[] = [];
   let steps = 0;
   show({ restored: 0, conflicts });
-  for (const batch of await checked(preview, scope)) {
-    conflicts.push(...(await applyBatch(undoTarget, batch)));
-    steps += batch.length;
-    show({ restored: steps - conflicts.length, conflicts });
-  }
+  await applyWaves(preview.plan.waves(await checked(preview, scope)), {
+    target: undoTarget,
+    batchesAtOnce: 1,
+    pause: (milliseconds) => new Promise((resolve) => setTimeout(resolve, milliseconds)),
+    written(batch, stayed) {
+      conflicts.push(...stayed);
+      steps += batch.length;
+      show({ restored: steps - conflicts.length, conflicts });
+    },
+  });
 }

@@ -4,11 +4,11 @@ import { isClockStep, refuseDoubtfulTime, type StampedState } from '../../chain/
 import type { RangeEntry } from '../../gen/keychaindb/v1/kv.js';
 import type { Envelope } from '../../gen/keychaindb/v1/log.js';
 import { isIn, namesOf } from '../../model/operations/key-range.js';
+import type { KeySelection } from '../../model/operations/key-selection.js';
 import { followedBy } from '../backup/continuation.js';
 import type { RestoredPart } from '../backup/restored-node.js';
-import type { Archive } from './archive.js';
 import { type Point, pointOf, pointText } from './layout.js';
-import { isAfter, type Located, listTimelines, locate, type Target } from './locate.js';
+import { isAfter, type Located } from './locate.js';
 import { readSegment, SegmentChain } from './segments.js';
 import { readSnapshotLink, readSnapshotParts, type SnapshotLink } from './snapshots.js';
 
@@ -64,18 +64,36 @@ async function* dated(
   }
 }
 
-/** The keys with a prefix, sorted, as they were at a target. Rejects as `locate`. */
+/** The selected keys at a target, sorted. */
 export async function readKeys(
-  archive: Archive,
-  { prefix, ...target }: Target & { readonly prefix: Uint8Array },
+  located: Located,
+  keys: KeySelection,
 ): Promise<{
   readonly revision: number;
   readonly time: number;
   readonly entries: readonly RangeEntry[];
 }> {
-  const start = toMapKey(prefix);
-  return readState(locate(await listTimelines(archive), target), async (parts) => {
-    const found = new Map<string, RangeEntry>();
+  // A view would keep its whole object in memory.
+  const { found, ...state } = await readSelected(located, keys, (entry) => ({
+    ...entry,
+    key: Buffer.from(entry.key),
+    value: Buffer.from(entry.value),
+  }));
+  return { ...state, entries: [...found.values()].sort((a, b) => Buffer.compare(a.key, b.key)) };
+}
+
+/** The selected keys at a target, by their names. @param keep gives what stays in memory of each */
+export function readSelected<Kept>(
+  located: Located,
+  keys: KeySelection,
+  keep: (entry: RangeEntry) => Kept,
+): Promise<{
+  readonly revision: number;
+  readonly time: number;
+  readonly found: Map<string, Kept>;
+}> {
+  return readState(located, async (parts) => {
+    const found = new Map<string, Kept>();
     let [revision, time] = [0, 0];
     for await (const { $case, value } of parts) {
       if ($case === 'end') [revision, time] = [value.revision, value.at];
@@ -84,20 +102,27 @@ export async function readKeys(
         for (const name of found.keys()) if (isIn(range, name)) found.delete(name);
       }
       if ($case !== 'keys') continue;
-      for (const entry of value.put.filter(({ key }) => toMapKey(key).startsWith(start))) {
-        // A view would keep its whole object in memory.
-        const copy = { ...entry, key: Buffer.from(entry.key), value: Buffer.from(entry.value) };
-        found.set(toMapKey(entry.key), copy);
+      for (const entry of value.put) {
+        const name = toMapKey(entry.key);
+        if (keys.hasName(name)) found.set(name, keep(entry));
       }
       for (const key of value.deleted) found.delete(toMapKey(key));
     }
-    const entries = [...found.values()].sort((a, b) => Buffer.compare(a.key, b.key));
-    return { revision, time, entries };
+    return { revision, time, found };
   });
 }
 
+/** The revision at the time of a target. It reads only the log. Rejects as `entriesAfter`. */
+export async function revisionAtTime(located: Located): Promise<number> {
+  const [snapshot] = located.snapshots;
+  const link = await readSnapshotLink(located.timeline.archive, snapshot);
+  let { revision } = snapshot;
+  for await (const entry of entriesAfter(link, located, {})) revision = pointOf(entry).revision;
+  return revision;
+}
+
 /** The entries from the first snapshot to the target. Throws CORRUPT at a hole, and BAD_REQUEST for a doubtful time. */
-export async function* entriesAfter(
+async function* entriesAfter(
   link: SnapshotLink,
   located: Located,
   progress: ReadProgress,

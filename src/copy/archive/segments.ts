@@ -1,5 +1,5 @@
 import { assert } from '../../base/assert.js';
-import { KeychainError } from '../../base/errors.js';
+import { isDamage, KeychainError } from '../../base/errors.js';
 import { ArchiveSegment } from '../../gen/keychaindb/v1/backup.js';
 import type { Envelope } from '../../gen/keychaindb/v1/log.js';
 import { decodeBlock, type LogBlock, sameEntry } from '../../log/block.js';
@@ -45,6 +45,17 @@ export async function readSegment(archive: Archive, segment: Segment): Promise<R
   const previous = { ...first.previous, fingerprint: stored.previousFingerprint };
   const end = linkOf(lastEntryOf(last));
   return { ...segment, previous, end, beginsRun: stored.beginsRun, blocks };
+}
+
+/** Resolves with the error if the object is damaged or gone. */
+export function readSegmentOrDamage(
+  archive: Archive,
+  segment: Segment,
+): Promise<ReadSegment | KeychainError> {
+  return readSegment(archive, segment).catch((error: unknown) => {
+    if (!isDamage(error)) throw error;
+    return KeychainError.from(error);
+  });
 }
 
 /**

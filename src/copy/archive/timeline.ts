@@ -239,8 +239,28 @@ export class Timeline {
   }
 
   /** The segments that end at or after an entry and a time, in the order of their first entries. They may overlap. */
-  async *segments(index: number, time = 0): AsyncIterable<Segment> {
-    const isWanted = ({ last }: Run): boolean => last.index >= index && last.time >= time;
+  segments(index: number, time = 0): AsyncIterable<Segment> {
+    return this.#segmentsWith(({ last }) => last.index >= index && last.time >= time);
+  }
+
+  /** As `segments`: those with changes after a revision. */
+  segmentsAfter(revision: number): AsyncIterable<Segment> {
+    return this.#segmentsWith(({ last }) => last.revision > revision);
+  }
+
+  /** The segments that may have changes through a revision, newest first. @param through is asked for each one, and may fall */
+  async *segmentsBack(through: () => number): AsyncIterable<Segment> {
+    const hours = [...this.#hours].filter(([, runs]) => runs?.length);
+    const isNeeded = (before: Run | undefined): boolean => (before?.last.revision ?? 0) < through();
+    for (const [at, [hour]] of [...hours.entries()].reverse()) {
+      if (!isNeeded(hours[at - 1]?.[1]?.at(-1))) continue;
+      const segments = await this.#segmentsIn(hour);
+      for (const [place, segment] of [...segments.entries()].reverse())
+        if (isNeeded(segments[place - 1])) yield segment;
+    }
+  }
+
+  async *#segmentsWith(isWanted: (run: Run) => boolean): AsyncIterable<Segment> {
     for (const [hour, runs] of this.#hours) {
       if (runs?.some(isWanted)) yield* (await this.#segmentsIn(hour)).filter(isWanted);
     }

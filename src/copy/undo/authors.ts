@@ -1,6 +1,8 @@
+import { authorText } from '../../base/author-text.js';
 import { fromMapKey, toMapKey } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { compareKeys } from '../../base/key-order.js';
+import { counted } from '../../base/progress.js';
 import { mergeByKey } from '../../base/sequences.js';
 import type { KeyChange } from '../../gen/keychaindb/v1/kv.js';
 import type { Author } from '../../gen/keychaindb/v1/log.js';
@@ -72,6 +74,10 @@ export class LastChanges {
     return last !== undefined && (last.deleted ? 0 : last.revision) === expected ? last : undefined;
   }
 
+  has(key: Uint8Array): boolean {
+    return this.#byName.has(toMapKey(key));
+  }
+
   all(): Iterable<LastChange> {
     return this.#byName.values();
   }
@@ -119,14 +125,31 @@ export class LastChanges {
   }
 }
 
+/** Authors that a summary names. */
+const namedMax = 5;
+
+/** The authors with the most keys. */
+export function summaryOf(changes: Iterable<Pick<LastChange, 'author'>>): string {
+  const counts = new Map<string, number>();
+  for (const { author } of changes) {
+    const name = author === undefined ? 'an unknown author' : authorText(author);
+    counts.set(name, (counts.get(name) ?? 0) + 1);
+  }
+  const named = [...counts]
+    .sort(([, a], [, b]) => b - a)
+    .slice(0, namedMax)
+    .map(([name, keys]) => `${name} (${counted(keys)})`);
+  return [
+    ...named,
+    ...(counts.size > namedMax ? [`${counted(counts.size - namedMax)} more`] : []),
+  ].join(', ');
+}
+
 /** Two sorted lists without a common key, as one. */
 async function* merged(state: State, others: readonly KeyEntry[]): AsyncIterable<KeyEntry> {
   for await (const { left, right } of mergeByKey(state, others)) yield (left ?? right) as KeyEntry;
 }
 
 function tooLarge(what: string): KeychainError {
-  return new KeychainError(
-    'REQUEST_TOO_LARGE',
-    `${what}: undo a longer prefix, or from a later state`,
-  );
+  return new KeychainError('REQUEST_TOO_LARGE', `${what}: undo fewer keys, or from a later state`);
 }

@@ -1,7 +1,8 @@
 import { KeychainError } from '../../base/errors.js';
 import { compareKeys } from '../../base/key-order.js';
-import { batches, mergeByKey, type Sequence } from '../../base/sequences.js';
+import { atOnce, batches, mergeByKey, type Sequence } from '../../base/sequences.js';
 import { writeGuarded } from '../write-guarded.js';
+import { WriteOrder } from './write-order.js';
 
 export interface KeyEntry {
   readonly key: Uint8Array;
@@ -14,7 +15,7 @@ export interface KeyEntry {
 /** The keys of one state, in ascending order. */
 export type State = Sequence<KeyEntry>;
 
-/** `skip`: the key differs, but has or had a lease. A restored lock or session would have no owner. */
+/** `skip`: the key differs, but its past version had a lease, or it is new and has one. Such a lock or session belongs to its holder. */
 export type Action = 'create' | 'change' | 'delete' | 'skip';
 
 /** A key that differs between the two states. */
@@ -25,6 +26,8 @@ export interface Step {
   readonly value: Uint8Array | undefined;
   /** The value that it replaces. Only the preview has it, and no batch. */
   readonly present?: Uint8Array | undefined;
+  /** The key has a lease, which its past version had not. The write detaches it. */
+  readonly losesLease?: boolean;
   /** The revision of the key in the present state; 0: it does not exist. */
   readonly expected: number;
 }
@@ -49,8 +52,10 @@ function stepBetween(was: KeyEntry | undefined, is: KeyEntry | undefined): Step 
   const isEqual = isSameValue(was?.value, is?.value) && was?.lease === is?.lease;
   if (key === undefined || isEqual) return undefined;
   const write = is === undefined ? 'create' : was === undefined ? 'delete' : 'change';
-  const action = (was?.lease ?? is?.lease) === undefined ? write : 'skip';
-  return { action, key, value: was?.value, present: is?.value, expected: is?.revision ?? 0 };
+  const action = (was ?? is)?.lease === undefined ? write : 'skip';
+  const losesLease = action === 'change' && is?.lease !== undefined;
+  const expected = is?.revision ?? 0;
+  return { action, key, value: was?.value, present: is?.value, losesLease, expected };
 }
 
 function isSameValue(a: Uint8Array | undefined, b: Uint8Array | undefined): boolean {
@@ -66,7 +71,7 @@ export function bytesOfStep({ key, value }: Step): number {
 /** Counts the steps of an undo, and groups those that write into transactions. */
 export class Plan {
   readonly counts: Record<Action, number> = { create: 0, change: 0, delete: 0, skip: 0 };
-  writesKubernetes = false;
+  readonly #order = new WriteOrder();
 
   get writes(): number {
     return this.counts.create + this.counts.change + this.counts.delete;
@@ -79,9 +84,29 @@ export class Plan {
     return `${count('create')} to create, ${count('change')} to change, ${count('delete')} to delete${skipped}`;
   }
 
+  /** What the user must do before the writes; undefined: nothing. */
+  get warning(): string | undefined {
+    const { unordered } = this.#order;
+    if (unordered === 0) return undefined;
+    return `the owners of ${unordered.toLocaleString('en')} objects of Kubernetes are unknown, because they are encrypted or stored as YAML or CBOR. Stop every controller manager while you write them, or its garbage collector deletes those whose owners come later`;
+  }
+
   /** @param show is called with each step, and awaited */
   batches(comparison: Comparison, show: (step: Step) => unknown): AsyncIterable<Batch> {
     return batches(this.#writes(comparison, show), { bytesOf: bytesOfStep });
+  }
+
+  /**
+   * The same steps in the order of their writes. One wave must be complete before the next begins.
+   * @param all the result of `batches`, read to its end and kept. Each wave reads it again.
+   */
+  waves(all: Sequence<Batch>): readonly Sequence<Batch>[] {
+    const waves = this.#order.waves();
+    if (waves.length === 1) return [all];
+    async function* stepsIn(isInWave: (key: Uint8Array) => boolean): AsyncIterable<Step> {
+      for await (const batch of all) yield* batch.filter(({ key }) => isInWave(key));
+    }
+    return waves.map((isInWave) => batches(stepsIn(isInWave), { bytesOf: bytesOfStep }));
   }
 
   async *#writes(comparison: Comparison, show: (step: Step) => unknown): AsyncIterable<Step> {
@@ -89,10 +114,7 @@ export class Plan {
       this.counts[step.action] += 1;
       await show(step);
       if (step.action === 'skip') continue;
-      this.writesKubernetes ||= isSameValue(
-        step.key.subarray(0, kubernetesPrefix.length),
-        kubernetesPrefix,
-      );
+      this.#order.add(step);
       yield { ...step, present: undefined };
     }
   }
@@ -127,11 +149,6 @@ export function hasVersionAfter({ versions, historyFrom }: KeyHistory, revision:
   throw new KeychainError('COMPACTED', message);
 }
 
-const kubernetesPrefix = new TextEncoder().encode('/registry/');
-
-export const kubernetesWarning =
-  'these keys belong to Kubernetes. Stop every controller manager before you write them, or its garbage collector deletes the objects whose owners come later. The procedure is in docs/undo.md, under "Kubernetes"';
-
 /** The cluster. Its errors have the API's `reason`. */
 export interface Target {
   /** In one transaction, runs each step whose key still has the expected revision. Resolves with a flag for each step. */
@@ -148,4 +165,33 @@ export async function applyBatch(target: Target, batch: Batch): Promise<readonly
     if (!isSameValue(await target.read(step.key), step.value)) conflicts.push(step);
   }
   return conflicts;
+}
+
+/**
+ * Kubernetes' garbage collector remembers deleted owners, and learns of each kind by a watch of its own. It must hear that the owners are
+ * back before it hears of their dependents.
+ */
+const wavePauseMs = 2_000;
+
+export interface Writing {
+  readonly target: Target;
+  readonly batchesAtOnce: number;
+  pause(milliseconds: number): Promise<void>;
+  /** Is called after each batch. */
+  written(batch: Batch, conflicts: readonly Step[]): void;
+}
+
+/** Writes the waves of a plan. */
+export async function applyWaves(
+  waves: readonly Sequence<Batch>[],
+  { target, batchesAtOnce, pause, written }: Writing,
+): Promise<void> {
+  let hasWritten = false;
+  for (const wave of waves) {
+    if (hasWritten) await pause(wavePauseMs);
+    await atOnce(wave, batchesAtOnce, async (batch) => {
+      written(batch, await applyBatch(target, batch));
+      hasWritten = true;
+    });
+  }
 }

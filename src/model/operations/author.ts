@@ -1,3 +1,4 @@
+import { authorText } from '../../base/author-text.js';
 import { Author, ChainRecord, type Envelope } from '../../gen/keychaindb/v1/log.js';
 import { isRoot } from '../auth/rights.js';
 import type { Users } from '../auth/users.js';
@@ -76,8 +77,13 @@ export function seesAuthors(users: Users, caller: string | undefined): boolean {
   return !users.enabled || (caller !== undefined && isRoot(users, caller));
 }
 
-/** Does `--by` select this author? A certificate names the author only if no user does. The servers on the way never count. */
+/**
+ * Does `--by` select this author? It takes a name, an address, or both as the tools print them. A certificate names the author only if no
+ * user does. A server on the way is no author.
+ */
 export function isBy(author: Author | undefined, name: string): boolean {
   if (author === undefined) return false;
-  return (author.user ?? author.certificate) === name.slice(0, nameMax) || author.address === name;
+  const { certificate, user = certificate, address } = author;
+  if (user === name.slice(0, nameMax) || address === name) return true;
+  return name.includes(' ') && [authorText(author), authorText({ user, address })].includes(name);
 }

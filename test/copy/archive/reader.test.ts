@@ -3,6 +3,7 @@ import t from 'tap';
 import { parseSegment } from '../../../src/copy/archive/layout.js';
 import { listTimelines, locate } from '../../../src/copy/archive/locate.js';
 import { readKeys, readState } from '../../../src/copy/archive/reader.js';
+import { KeySelection } from '../../../src/model/operations/key-selection.js';
 import { ArchivedCluster } from './archived-cluster.js';
 
 /** The keys a, b, c have the revisions 2, 3, 4, each in a segment of its own. */
@@ -25,7 +26,8 @@ t.test('a target is the end, a revision or a time', async (t) => {
   t.match(await it.archive.restore({ time: time - 1 }), { revision: 2 });
   await t.rejects(it.archive.restore({ revision: 5 }), /after the last .* to revision 4 \(20/);
   await t.rejects(it.archive.restore({ time: 5 }), /before the beginning.* has revision 1 /);
-  const { entries } = await readKeys(it.archive.reader(), { prefix: Buffer.from('b') });
+  const end = locate(await listTimelines(it.archive.reader()), {});
+  const { entries } = await readKeys(end, new KeySelection({ prefixes: [Buffer.from('b')] }));
   t.strictSame(
     entries.map(({ value }) => `${value}`),
     ['b'],

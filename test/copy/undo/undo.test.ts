@@ -4,7 +4,7 @@ import t from 'tap';
 import { fromMapKey, toMapKey } from '../../../src/base/bytes.js';
 import { KeychainError } from '../../../src/base/errors.js';
 import { flagsToReach } from '../../../src/cmd/verbs/client-command.js';
-import { clockAheadMs } from '../../../src/copy/undo/cluster.js';
+import { clockAheadMs } from '../../../src/copy/past/cluster.js';
 import { differenceOf } from '../../../src/copy/undo/difference.js';
 import { StoredBatches } from '../../../src/copy/undo/stored-batches.js';
 import {
@@ -63,7 +63,7 @@ t.test('an undo gives the past state, except for leased keys and later writes', 
     const keys = new Map(present);
     for (const name of late) keys.set(name, { value: fromMapKey('late'), revision: 6 });
     const wanted = names.map((name) => {
-      const isLeased = (past.get(name)?.lease ?? present.get(name)?.lease) !== undefined;
+      const isLeased = (past.get(name) ?? present.get(name))?.lease !== undefined;
       const stays = isLeased || late.includes(name) || (onlyMissing && present.has(name));
       return (stays ? keys : past).get(name)?.value;
     });
