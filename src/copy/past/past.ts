@@ -229,7 +229,8 @@ export class Past {
       yield* read(archive);
     } catch (thrown) {
       const { reason, message } = KeychainError.from(thrown);
-      const isOfAccess = ['BAD_REQUEST', 'NOT_SERVING', 'NOT_PERMITTED'].includes(reason);
+      // An outage passes, so it must not look like lost revisions.
+      const isOfAccess = reason === 'BAD_REQUEST' || reason === 'NOT_PERMITTED';
       if (cause === undefined || named !== undefined || !isOfAccess) throw thrown;
       const remedy = `the servers' archive did not help: ${message}. --archive says where this machine finds it`;
       throw explained(cause, remedy);
