@@ -151,6 +151,20 @@ function residentMiB(pid: number): number {
   return Number(/VmRSS:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]) / 1_024;
 }
 
+/** The resident size also counts garbage, so a second feed reports what it holds after a collection. */
+const liveMemoryProbe = [
+  '--expose-gc',
+  '--import',
+  `data:text/javascript,setInterval(() => {
+    gc();
+    gc();
+    const { heapUsed, external } = process.memoryUsage();
+    console.error('live', (heapUsed + external) >> 20);
+  }, 500)`,
+];
+/** The program, and 16 segments of up to 4 MiB that are read ahead. The archived changes alone have more. */
+const liveMiBMax = 110;
+
 t.test("a feed's memory stays level over a million changes", async (t) => {
   const { lab, client } = await launch(t, 'million', 1);
   const [revisions, value] = [100_000, 'x'.repeat(100)];
@@ -161,24 +175,18 @@ t.test("a feed's memory stays level over a million changes", async (t) => {
   });
   await client.compact(revisions + 1);
   await archived(lab, revisions + 1);
-  const samples: number[] = [];
   let count = 0;
   const began = performance.now();
-  const feed: Feed = new Feed(t, auditFrom(lab, 2), () => {
-    count += 1;
-    if (count % 1_000 === 0) samples.push(residentMiB(feed.pid));
-  });
-  await feed.reaches(revisions + 1);
-  const seconds = (performance.now() - began) / 1_000;
-  const peaks = [0, 1, 2, 3].map((at) => Math.max(...samples.slice(25 * at, 25 * at + 25)));
-  t.comment(
-    `${Math.round(1e6 / seconds)} changes a second; MiB by quarters: ${peaks.map(Math.round)}`,
-  );
+  const feed = await new Feed(t, auditFrom(lab, 2), () => (count += 1)).reaches(revisions + 1);
+  const rate = Math.round(1e9 / (performance.now() - began));
+  t.comment(`${rate} changes a second, ${Math.round(residentMiB(feed.pid))} MiB resident`);
   t.equal(count, revisions);
-  t.ok(
-    Math.max(...peaks.slice(2)) < Math.max(...peaks.slice(0, 2)) + 40,
-    'the second half needs no more',
-  );
+
+  const probed = new Feed(t, auditFrom(lab, 2), () => undefined, liveMemoryProbe);
+  const { stderr } = await probed.reaches(revisions + 1);
+  const samples = [...stderr.matchAll(/^live (\d+)$/gm)].map(([, mib]) => Number(mib));
+  t.comment(`MiB after garbage collections: ${samples}`);
+  t.ok(samples.length > 0 && Math.max(...samples) < liveMiBMax);
   await loseAll(lab);
 });
 

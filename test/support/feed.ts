@@ -16,9 +16,17 @@ export class Feed {
   readonly #kill: () => void;
   #isOver = false;
 
-  /** @param take gets each line in place of `lines` */
-  constructor(t: Test, words: readonly string[], take?: (line: string, revision: number) => void) {
-    const child = spawn(process.execPath, [main, 'watch', ...words, '-o', 'json']);
+  /**
+   * @param take gets each line in place of `lines`
+   * @param nodeFlags for the process
+   */
+  constructor(
+    t: Test,
+    words: readonly string[],
+    take?: (line: string, revision: number) => void,
+    nodeFlags: readonly string[] = [],
+  ) {
+    const child = spawn(process.execPath, [...nodeFlags, main, 'watch', ...words, '-o', 'json']);
     this.pid = child.pid ?? 0;
     this.#kill = () => child.kill('SIGKILL');
     t.teardown(this.#kill);
