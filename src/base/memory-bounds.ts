@@ -106,3 +106,12 @@ export const memoryBounds = boundsFor(memoryLimitBytes());
  * the size of a request does not bound its memory.
  */
 export const requestItemsMax = Math.min(1 << 20, Math.floor(memoryLimitBytes() / 2_048));
+
+/**
+ * Watches of one node, or of one proxy. In a server each takes about 3 KiB of the heap, which has half of the memory. More of them would
+ * fill the heap so far that the head refuses writes.
+ */
+export const watchesMax = Math.min(
+  250_000,
+  Math.max(8_192, Math.floor((memoryLimitBytes() - 192 * MiB) / 7_168)),
+);

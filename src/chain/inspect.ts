@@ -1,3 +1,4 @@
+import { watchesMax } from '../base/memory-bounds.js';
 import type { InspectResponse } from '../gen/keychaindb/v1/chain.js';
 import type { DescribeResponse } from '../gen/keychaindb/v1/server.js';
 import type { StorageEngine } from '../log/engine/engine.js';
@@ -13,7 +14,7 @@ import type { Writes } from './requests/writes.js';
 import type { StoredHash } from './store/state-hash.js';
 import type { Links } from './streams/chain-streams.js';
 import { linkWindowBytesMax } from './streams/forwarder.js';
-import { type Watches, watchesMax } from './watches/watches.js';
+import type { Watches } from './watches/watches.js';
 
 /* What a node shows to operators. */
 

@@ -1,5 +1,6 @@
 import { fromMapKey } from '../base/bytes.js';
 import { keyText } from '../base/key-text.js';
+import { watchesMax } from '../base/memory-bounds.js';
 import { encoded } from '../base/message-writer.js';
 import { AuthState, Role, User } from '../gen/keychaindb/v1/auth.js';
 import type { NearLimit, NearLimits } from '../gen/keychaindb/v1/coordinator.js';
@@ -8,7 +9,6 @@ import { toState, type Users } from '../model/auth/users.js';
 import { formerKeys } from './ledger/leases.js';
 import type { Leases } from './ledger/ledger.js';
 import { leasesMax } from './protocol/limits.js';
-import { watchesMax } from './watches/watches.js';
 
 /* The limits that a node is near to, and who uses them. Its heartbeats take them to `status`. */
 

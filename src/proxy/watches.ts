@@ -1,6 +1,7 @@
 import { distinctUntilChanged, filter, type Observable, type Subscription } from 'rxjs';
 import type { Clock } from '../base/clock.js';
 import { KeychainError, overloaded } from '../base/errors.js';
+import { watchesMax } from '../base/memory-bounds.js';
 import type { Random } from '../base/random.js';
 import { clientSilenceMs, type Timing } from '../base/timing.js';
 import type { Member, View } from '../gen/keychaindb/v1/coordinator.js';
@@ -38,9 +39,6 @@ export interface WatchesOptions {
   /** Absent: no spans are recorded. */
   readonly telemetry?: WatchTelemetry;
 }
-
-/** Watches of one proxy. */
-const watchesMax = 250_000;
 
 /** The watches of all clients of this proxy, at one node: if it dies, leaves the chain or falls silent, at another one. */
 export class ProxyWatches implements ClientWatches {

@@ -1,5 +1,6 @@
 import t from 'tap';
-import { nearRevisions, watchesMax } from '../../src/chain/watches/watches.js';
+import { watchesMax } from '../../src/base/memory-bounds.js';
+import { nearRevisions } from '../../src/chain/watches/watches.js';
 import { openNode, quiet, streamAt } from '../support/watching-node.js';
 
 /* R24 at one node with many watches, and with clients that read slowly or come all at once. */

@@ -1,6 +1,7 @@
 import { assert } from '../../base/assert.js';
 import { type Clock, nextTurn, pause } from '../../base/clock.js';
 import { isDamage, KeychainError, overloaded } from '../../base/errors.js';
+import { watchesMax } from '../../base/memory-bounds.js';
 import { clientSilenceMs } from '../../base/timing.js';
 import type { WatchRequest, WatchResponse } from '../../gen/keychaindb/v1/kv.js';
 import type { EntryId } from '../../gen/keychaindb/v1/log.js';
@@ -27,8 +28,6 @@ import { type ClientWatch, Feed, type FeedOptions, type Reader, type WatchMeter 
 import { ProgressRequests } from './progress.js';
 import { WatchStream } from './watch-stream.js';
 
-/** Watches of one node. */
-export const watchesMax = 250_000;
 /** Milliseconds after which watches hear how far they have come, if nothing changed for them. */
 export const markMs = 5_000;
 /** A watch that lacks fewer revisions than this waits for no watch that lacks more. */
