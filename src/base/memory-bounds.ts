@@ -19,7 +19,9 @@ export interface MemoryBound {
 
 const MiB = 1 << 20;
 /** With less memory a server does not start. */
-export const memoryBytesMin = 128 * MiB;
+export const memoryBytesMin = 256 * MiB;
+/** What Node, the store and the buffers take before any key is stored. */
+const fixedBytes = 128 * MiB;
 /** Up to this limit, a process trades speed for memory. */
 export const smallLimitBytes = 512 * MiB;
 export const ampleBytes = 2_048 * MiB;
@@ -31,12 +33,12 @@ export function streamPoolBytes(heapBytes: number): number {
 
 /** The most that the heap may have. V8 allows 256 MiB even in a container of that size, and Node and RocksDB need memory, too. */
 export function heapBudgetBytes(limitBytes: number): number {
-  return Math.floor(Math.max(64 * MiB, 0.7 * (limitBytes - memoryBytesMin)));
+  return Math.floor(Math.max(64 * MiB, 0.7 * (limitBytes - fixedBytes)));
 }
 
 /** The most that the pages of the index may take, with all history. */
 export function indexBytesMax(limitBytes: number): number {
-  return Math.floor(Math.max(limitBytes / 4, 0.6 * (limitBytes - memoryBytesMin)));
+  return Math.floor(Math.max(limitBytes / 4, 0.6 * (limitBytes - fixedBytes)));
 }
 
 /** `short`: the value cache shrinks. `critical`: also, costly requests run one at a time, and large sorts are refused. */

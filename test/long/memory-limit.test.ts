@@ -23,7 +23,7 @@ t.test('a server refuses a limit that is too small', options, async (t) => {
   const lab = await limitedTo(t, 100);
   const [code] = await once(lab.start('s1'), 'exit');
   t.equal(code, 2);
-  t.match(lab.log('s1'), /may use 100 MiB of memory, and needs at least 128 MiB/);
+  t.match(lab.log('s1'), /may use 100 MiB of memory, and needs at least 256 MiB/);
 });
 
 t.test('a server refuses new keys before they outgrow its memory', options, async (t) => {
