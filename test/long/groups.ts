@@ -43,6 +43,7 @@ export const groups: Readonly<Record<string, readonly string[]>> = {
     'full-disks',
     'full-heap',
     'hung-disk',
+    'least-memory',
     'log-tools',
     'memory-limit',
     'missing-engine',
