@@ -58,6 +58,7 @@ t.test('the budget learns of each part of a list that an HTTP client takes', asy
   const page = RangeResponse.encode({ ...noKeys, kvs: [keyValue(1 << 20)] }).finish();
   const call = {
     message: Object.assign(Readable.from([Buffer.from('{}')]), {
+      method: 'POST',
       headers: {},
       socket: {},
       complete: true,
