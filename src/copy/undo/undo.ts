@@ -86,9 +86,12 @@ export class Plan {
 
   /** What the user must do before the writes; undefined: nothing. */
   get warning(): string | undefined {
-    const { unordered } = this.#order;
-    if (unordered === 0) return undefined;
-    return `the owners of ${unordered.toLocaleString('en')} objects of Kubernetes are unknown, because they are encrypted or stored as YAML or CBOR. Stop every controller manager while you write them, or its garbage collector deletes those whose owners come later`;
+    const { unordered, exposed } = this.#order;
+    const stop = 'Stop every controller manager while you write them';
+    if (unordered > 0)
+      return `the owners of ${unordered.toLocaleString('en')} objects of Kubernetes are unknown, because they are encrypted or stored as YAML or CBOR. ${stop}, or its garbage collector deletes those whose owners come later`;
+    if (exposed === 0) return undefined;
+    return `${exposed.toLocaleString('en')} objects of Kubernetes return with their owners to a namespace that exists. ${stop}, or the owners' controllers create new ones in their place, such as empty volume claims`;
   }
 
   /** @param show is called with each step, and awaited */

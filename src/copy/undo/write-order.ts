@@ -49,6 +49,16 @@ export class WriteOrder {
     if (isNamespace && identity.kind === 'Namespace') this.#ranks.set(text, firstRank.namespace);
   }
 
+  /** The objects that return with an owner to a namespace that exists. There the owner's controller may create others in their place. */
+  get exposed(): number {
+    const returning = [...this.#ranks].filter(([, rank]) => rank === firstRank.namespace);
+    const closed = new Set(returning.map(([text]) => text.split('/').at(-1)));
+    return [...this.#owners].filter(
+      ([text, owners]) =>
+        !closed.has(text.split('/').at(-2)) && owners.some(({ uid }) => this.#byUid.has(uid)),
+    ).length;
+  }
+
   /** For each wave, in their order: is this key in it? The first wave may be empty. Call it after the last `add`. */
   waves(): readonly ((key: Uint8Array) => boolean)[] {
     let ranks = this.#ranks;

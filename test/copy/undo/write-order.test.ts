@@ -73,6 +73,12 @@ t.test('an owner that is there needs no wave, and a circle of owners ends', asyn
   );
 });
 
+t.test('dependents that return to a namespace that exists get a warning', async (t) => {
+  const past = { 'claims/shop/data': object('data', 'db'), 'sets/shop/db': object('db') };
+  t.match((await undone(past)).warning, /^1 objects .* Stop every controller manager/);
+  t.equal((await undone(past, { 'sets/shop/db': object('db') })).warning, undefined);
+});
+
 t.test('encrypted objects that may own each other get a warning', async (t) => {
   t.match(await undone({ 'namespaces/shop': encrypted, 'pods/shop/pod': encrypted }), {
     order: /^pod \| shop$/,
