@@ -70,7 +70,7 @@ t.test(
     t.match(run('packaging/check-machine.mjs'), { status: 1, stderr });
     const peer = '127.0.0.1:47912';
     const server = ['server', '--id', 's1', '--data-dir', t.testdir(), '--listen', '127.0.0.1:0'];
-    server.push('--peer-listen', peer, '--initial-cluster', `s1=${peer}`);
+    server.push('--peer-listen', peer);
     t.match(run('dist/src/cmd/main.js', ...server), { status: 2, stderr });
     t.match(run('dist/src/cmd/main.js', 'version'), { status: 0 });
   },

@@ -1,3 +1,5 @@
+import { BlockList, isIP } from 'node:net';
+
 export interface Address {
   /** Without the brackets of an IPv6 address. */
   readonly host: string;
@@ -40,4 +42,13 @@ export function dialedHere(text: string): string {
 /** Does the address stand for all addresses of a machine? Such an address is good for listening, but others can't dial it. */
 export function isWildcard(text: string): boolean {
   return /^(0\.0\.0\.0|0|[0:]+|)$/.test(addressOf(text).host);
+}
+
+export function isLoopback(host: string): boolean {
+  const family = isIP(host);
+  if (family === 0) return /^(.+\.)?localhost$/i.test(host);
+  const loopback = new BlockList();
+  loopback.addSubnet('127.0.0.0', 8);
+  loopback.addAddress('::1', 'ipv6');
+  return loopback.check(host, family === 6 ? 'ipv6' : 'ipv4');
 }

@@ -38,6 +38,8 @@ export interface ReplicationOptions extends SharedOptions {
   readonly join: boolean;
   /** Ask to be added as a spare, even if the chain is not full. */
   readonly spare?: boolean | undefined;
+  /** What the server of this node says of its vote. */
+  readonly vote?: () => NodeHeartbeat['vote'];
   /** Version of the program, for people. */
   readonly version?: string;
   /** The newest level of records that this node reads; by default that of this program. */
@@ -177,7 +179,8 @@ export class Replication {
     const beat = heartbeatOf(state, join, clusterId, now, stuckMs, lateMs);
     const { wall: wallMs, clockCorrectionMs } = clusterClock.read();
     const records = state.recordLevel;
-    return Object.assign(beat, { spare, version, records, wallMs, clockCorrectionMs });
+    const vote = this.#options.vote?.();
+    return Object.assign(beat, { spare, vote, version, records, wallMs, clockCorrectionMs });
   }
 
   report(now: number): Omit<NodeVitals, keyof SpaceReport> {

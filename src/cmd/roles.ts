@@ -1,5 +1,5 @@
 import { combineLatest } from 'rxjs';
-import { addressOf, dialedHere, isWildcard } from '../base/address.js';
+import { dialedHere, isWildcard } from '../base/address.js';
 import { KeychainError } from '../base/errors.js';
 import { exitCodes } from '../base/exit-codes.js';
 import { comparePaceDefault } from '../chain/protocol/comparison.js';
@@ -15,6 +15,7 @@ import type {
 } from '../server/config.js';
 import type { ClientWorkers, ProcessHost, WorkersPlan } from '../server/host.js';
 import { type RunningServer, startServer } from '../server/roles/server.js';
+import { placementOf } from './flags/cluster-list.js';
 import type { FlagsOf } from './flags/command.js';
 import type { CoordinatorFlags, NodeFlags, ProxyFlags, ServerFlags } from './flags/role-flags.js';
 import { type limitFlags, timingOf } from './flags/role-flags.js';
@@ -34,7 +35,6 @@ import { Workers } from './workers/workers.js';
 
 /** With --workers other processes serve the clients. Resolves with the exit code. */
 export async function runServer(flags: ServerFlags): Promise<number> {
-  checkOrigin(flags);
   if (!flags.witness) checkMemory();
   const signal = untilStopped();
   for (;;) {
@@ -43,14 +43,9 @@ export async function runServer(flags: ServerFlags): Promise<number> {
   }
 }
 
-function peersOf({ id, peerListen: listen, advertise, cluster, initialCluster }: ServerFlags) {
-  const named = advertise ?? (cluster ?? initialCluster)?.get(id);
-  return { listen, advertise: dialableAddress({ listen, advertise: named }, '--peer-listen') };
-}
-
 async function runWitnessOnce(flags: ServerFlags, signal: StopSignal): Promise<number | 'restart'> {
-  const { id, listen, dataDir, cluster, zone } = flags;
-  const peers = peersOf(flags);
+  const { id, listen, dataDir, zone } = flags;
+  const { peers, cluster } = placementOf(flags);
   const host = realHost({ role: 'server', flags });
   const { log } = host.telemetry;
   await checkOwner(dataDir);
@@ -60,7 +55,7 @@ async function runWitnessOnce(flags: ServerFlags, signal: StopSignal): Promise<n
   const addresses = { clients: {}, processes: { '--peer-listen': peers.listen } };
   checkOpenAddress(addresses, flags);
   await warnIfReadable(dataDir, log);
-  const coordinator = { ...coordinatorOf(flags), dataDir: dir, cluster };
+  const coordinator = { ...raftOf(flags), dataDir: dir, cluster };
   const witness = { zone: zone || undefined, probes: { listen } };
   const config = { id, timing: timingOf(flags), peers, coordinator, witness };
   return (await serve(config, host, signal)) === 'restart' ? 'restart' : exitCodes.ok;
@@ -68,11 +63,11 @@ async function runWitnessOnce(flags: ServerFlags, signal: StopSignal): Promise<n
 
 async function runServerOnce(flags: ServerFlags, signal: StopSignal): Promise<number | 'restart'> {
   const { id, listen, peerListen, dataDir } = flags;
-  const { advertise } = peersOf(flags);
+  const { peers, cluster } = placementOf(flags);
   const host = realHost({ role: 'server', flags });
   const { log } = host.telemetry;
   const archive = await archiveOf(flags);
-  const beforeFounding = beforeFoundingOf({ ...flags, advertise }, archive, host);
+  const beforeFounding = beforeFoundingOf({ ...flags, advertise: peers.advertise }, archive, host);
   await checkOwner(dataDir);
   await checkRestore(dataDir, { restoresAgain: flags.archiveRestore !== undefined });
   await checkKind(dataDir, false);
@@ -88,9 +83,9 @@ async function runServerOnce(flags: ServerFlags, signal: StopSignal): Promise<nu
     const { node, nodeReady$, serverChecks$, coordinators } = plan;
     const server = { ...node, localAddress: dialedHere(peerListen) };
     const all = new Workers({ flags: { ...flags, coordinators }, server }, log, host.telemetry);
-    const { cluster } = host.handshake;
-    cluster.whenKnown(() => {
-      all.cluster = cluster.hex;
+    const { handshake } = host;
+    handshake.cluster.whenKnown(() => {
+      all.cluster = handshake.cluster.hex;
     });
     combineLatest({ isNodeReady: nodeReady$, checks: serverChecks$ }).subscribe((health) =>
       all.setHealth(health),
@@ -106,13 +101,8 @@ async function runServerOnce(flags: ServerFlags, signal: StopSignal): Promise<nu
   const config = {
     id,
     timing: timingOf(flags),
-    peers: { listen: peerListen, advertise },
-    coordinator: {
-      ...coordinatorOf(flags),
-      cluster: flags.cluster,
-      replace: flags.replace,
-      beforeFounding,
-    },
+    peers,
+    coordinator: { ...raftOf(flags), cluster, beforeFounding },
     node: { ...nodeOf({ ...flags, join: true }), archive },
     proxy: { ...proxyOf(flags), clientUrls: flags.advertiseClientUrls },
   };
@@ -121,14 +111,15 @@ async function runServerOnce(flags: ServerFlags, signal: StopSignal): Promise<nu
 }
 
 export async function runCoordinator(flags: CoordinatorFlags): Promise<void> {
-  const { id, listen, initialCluster } = flags;
+  const { id, listen, initialCluster, join } = flags;
   const advertise = dialableAddress({
     listen,
     advertise: initialCluster?.get(id) ?? flags.advertise,
   });
   const peers = { listen, advertise };
   const host = await hostForPeers({ role: 'coordinator', flags }, peers, flags.dataDir);
-  await serve({ id, timing: timingOf(flags), peers, coordinator: coordinatorOf(flags) }, host);
+  const coordinator = { ...raftOf(flags), initialCluster, join };
+  await serve({ id, timing: timingOf(flags), peers, coordinator }, host);
 }
 
 /** @param protocol the protocol version that the node names */
@@ -200,36 +191,15 @@ async function hostForPeers(
   return host;
 }
 
-function checkOrigin({ cluster, initialCluster, join, replace, spare }: ServerFlags): void {
-  if (cluster === undefined) {
-    checkSpare(spare, join !== undefined && initialCluster === undefined);
-    return;
-  }
-  const refusal = (message: string) =>
-    new KeychainError('BAD_REQUEST', message, { flag: '--cluster' });
-  if ((initialCluster ?? join ?? replace) !== undefined)
-    throw refusal(
-      '--cluster stands in place of --initial-cluster, --join and --replace: leave these out',
-    );
-  const seen = new Set<string>();
-  for (const [id, address] of cluster) {
-    if (isWildcard(address) || addressOf(address).port === 0)
-      throw refusal(`--cluster: nobody can dial ${id} at ${address}: name its host and port`);
-    if (seen.has(address))
-      throw refusal(`--cluster names ${address} twice: each server needs an address of its own`);
-    seen.add(address);
-  }
-}
-
 function checkSpare(spare: boolean | undefined, joins: boolean): void {
   if (spare !== true || joins) return;
-  const message = '--spare needs --join, and no --initial-cluster: a spare follows a running chain';
+  const message = '--spare needs --join: a spare follows a running chain';
   throw new KeychainError('BAD_REQUEST', message, { flag: '--spare' });
 }
 
-function coordinatorOf(flags: CoordinatorFlags): CoordinatorConfig {
-  const { dataDir, initialCluster, join, snapshotEntries, keptEntries } = flags;
-  return { dataDir, initialCluster, join, snapshotEntries, keptEntries };
+function raftOf(flags: CoordinatorFlags | ServerFlags): CoordinatorConfig {
+  const { dataDir, snapshotEntries, keptEntries } = flags;
+  return { dataDir, snapshotEntries, keptEntries };
 }
 
 function nodeOf(flags: Omit<NodeFlags, 'coordinators'>): NodeConfig {
@@ -280,15 +250,18 @@ function limitsOf(flags: FlagsOf<typeof limitFlags>): OperationLimits {
  * The address that others dial: as advertised, otherwise the one that this process listens on. Throws KeychainError
  * BAD_REQUEST if nobody can dial it.
  */
-function dialableAddress(
-  { listen, advertise }: { readonly listen: string; readonly advertise?: string | undefined },
-  listenFlag = '--listen',
-): string {
+function dialableAddress({
+  listen,
+  advertise,
+}: {
+  readonly listen: string;
+  readonly advertise?: string | undefined;
+}): string {
   const address = advertise ?? listen;
   if (!isWildcard(address)) return address;
   const message =
     advertise === undefined
-      ? `${listenFlag} ${listen} needs --advertise HOST:PORT, the address that others dial`
+      ? `--listen ${listen} needs --advertise HOST:PORT, the address that others dial`
       : `${advertise} is no address that others can dial: name another one in its place`;
   throw new KeychainError('BAD_REQUEST', message, { flag: '--advertise' });
 }

@@ -12,15 +12,22 @@ import {
   type ChangeEtcdMemberRequest,
   type ChooseCopyRequest,
   type DrainMemberRequest,
+  type Member,
+  type ReadmitMemberRequest,
   type RecoverChainRequest,
   RegistryCommand,
   RegistryResult,
   type RemoveMemberRequest,
   type ReorderChainRequest,
+  ServerVote,
   type SetChainLengthRequest,
   type SetChainZonesRequest,
   type SetMinCopiesRequest,
 } from '../gen/keychaindb/v1/coordinator.js';
+import type { GroupMember } from '../gen/keychaindb/v1/log.js';
+import { rulesOf } from '../migrate/registry-rules.js';
+import { answersClients, etcdMembersOf, listedIn, nodesOf, removedIn } from '../model/view.js';
+import { serverIds, voteOf } from '../model/votes.js';
 import type { ProposeOutcome, RaftMember, RaftStatus } from '../raft/raft.js';
 import { factsOf } from './detector/detector.js';
 import { isTied, whyNotChosen } from './detector/evidence.js';
@@ -75,9 +82,36 @@ export class Operator {
     const { state } = this.#options.registry;
     const why = isMember(state, request.id) ? '' : whyFull(state.view);
     if (why !== '') throw new KeychainError('BAD_REQUEST', why);
-    await this.#command({ $case: 'addMember', value: request }, timeoutMs);
+    const learner =
+      (state.view.ofServers && !this.voteOf(request.id, request.address)) || undefined;
+    await this.#command({ $case: 'addMember', value: { ...request, learner } }, timeoutMs);
   }
 
+  async readmitMember(request: ReadmitMemberRequest, timeoutMs: number): Promise<void> {
+    await this.#learns(0, timeoutMs);
+    const { view } = this.#options.registry.state;
+    checkNamed('id', [request.id], view);
+    if (!rulesOf(view).listsRemoved) {
+      const message = 'the cluster has not finished its upgrade: use `keychaindb member add`';
+      throw new KeychainError('VERSION_UNKNOWN', message);
+    }
+    await this.#command({ $case: 'readmitMember', value: request }, timeoutMs);
+  }
+
+  /** The coordinator of a server. Among separate processes a similar name proves nothing. */
+  voteOf(id: string, at?: string): GroupMember | undefined {
+    const { raft, registry } = this.#options;
+    const { view } = registry.state;
+    const address = at ?? listedIn(view).findLast((m) => m.id === id)?.address;
+    const noted = removedIn(view).find((each) => each.id === id)?.coordinator;
+    const { members } = raft.status.group;
+    const vote =
+      members.find((each) => each.id === noted) ??
+      voteOf({ id, address }, members, serverIds(view, id));
+    return view.ofServers === true || vote?.address === address ? vote : undefined;
+  }
+
+  /** Changes only the view. `removeServer` in remove-server.ts is the whole removal. */
   async removeMember(request: RemoveMemberRequest, timeoutMs: number): Promise<void> {
     const until = this.#clock.monotonic() + timeoutMs;
     await this.#learns(request.expectedEpoch, timeoutMs);
@@ -199,7 +233,40 @@ export class Operator {
     if (change?.$case === 'address') checkMember(id, change.value);
     await this.#learns(0, timeoutMs);
     checkNamed('node', [node], this.#options.registry.state.view);
-    await this.#command({ $case: 'changeEtcdMember', value: request }, timeoutMs);
+    const until = this.#clock.monotonic() + timeoutMs;
+    if (change?.$case === 'promote') {
+      await this.#promote(node, timeoutMs);
+      // Until this is noted, a repeated MemberPromote waits again and succeeds. kubeadm gives up at "can only promote a learner".
+      if (!etcdMembersOf(this.#options.registry.state.view).some((each) => each.id === id)) return;
+    }
+    const leftMs = Math.max(1, until - this.#clock.monotonic());
+    await this.#command({ $case: 'changeEtcdMember', value: request }, leftMs);
+  }
+
+  /** S3: returns when the member serves, and a vote that was free counts. Operators then go on with the next server. */
+  async #promote(id: string, timeoutMs: number): Promise<void> {
+    const { registry, timing } = this.#options;
+    const deadline = this.#clock.monotonic() + triesMs(timeoutMs);
+    const member = (): Member | undefined => nodesOf(registry.state.view).find((m) => m.id === id);
+    const learner = member();
+    if (learner === undefined || (learner.learner === true && !this.#facts().hasCaughtUp(learner)))
+      throw new KeychainError('MEMBER_BEHIND', 'the learner does not have all data yet');
+    const value = { id, incarnation: learner.incarnation };
+    if (learner.learner === true)
+      await this.#command({ $case: 'promoteLearner', value }, timeoutMs);
+    const isDone = (node: Member | undefined): boolean => {
+      const beat = node && this.#facts().beatOf(node);
+      if (!node || !beat || node.learner === true || !answersClients(node)) return false;
+      return beat.vote !== ServerVote.AWAITED && this.voteOf(id)?.learner !== true;
+    };
+    while (!isDone(member())) {
+      if (this.#clock.monotonic() >= deadline)
+        throw new KeychainError(
+          'OUTCOME_UNKNOWN',
+          `${id} is promoted, and does not serve and vote yet`,
+        );
+      await pause(this.#clock, timing.heartbeatMs / 2);
+    }
   }
 
   /** The check depends on the nodes heard now, so the change applies only to this view: others may leave just now (R10). */

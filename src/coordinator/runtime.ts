@@ -60,6 +60,8 @@ export interface CoordinatorOptions {
   readonly prober: Prober;
   /** The id of the cluster, if the founders have agreed on it (R35). Otherwise the first leader draws one. */
   readonly foundedId?: Uint8Array;
+  /** The level of records that they all read. */
+  readonly foundedRecords?: number | undefined;
   readonly founders?: Known['founders'];
   /** The newest level of records that this process reads. */
   readonly recordLevel?: number | undefined;
@@ -199,13 +201,15 @@ export class CoordinatorHandle {
   }
 
   #effects(): Subscribers<CoordinatorEffect> {
-    const { raft, random, prober, prepareRecords, timing, foundedId } = this.#options;
+    const { raft, random, prober, prepareRecords, timing, foundedId, foundedRecords } =
+      this.#options;
     return {
       propose: ({ command }) => this.#propose(command),
       createCluster: () => {
         const clusterId = foundedId?.byteLength ? foundedId : random.bytes(16);
         // Without `strictFlags`, a server of 0.6.0 admits clients without a certificate.
-        const value = { clusterId, chainId: 1, strictFlags: true };
+        const first = { clusterId, chainId: 1, strictFlags: true, records: foundedRecords };
+        const value = { ...first, founders: foundedRecords ? this.#known().founders : [] };
         this.#propose({ command: { $case: 'createCluster', value } });
       },
       push: ({ stream, push }) => {
@@ -216,6 +220,8 @@ export class CoordinatorHandle {
       },
       handOver: ({ to = '' }) =>
         void raft.change({ $case: 'transfer', value: to }, { timeoutMs: commandTimeoutMs }),
+      removeVote: ({ id }) =>
+        void raft.change({ $case: 'remove', value: id }, { timeoutMs: commandTimeoutMs }),
       probe: ({ probed }) => {
         const beganAt = probed.probedAt;
         void prober

@@ -8,6 +8,7 @@ import { repeatingViews } from '../rpc/streams/view-streams.js';
 import type { RequestMeter } from '../telemetry/request-meter.js';
 import type { Copies } from './copies.js';
 import type { CoordinatorGroup } from './group.js';
+import { removeServer } from './remove-server.js';
 import type { CoordinatorHandle } from './runtime.js';
 
 export interface CoordinatorParts {
@@ -44,7 +45,11 @@ export function coordinatorMethods(parts: CoordinatorParts): readonly Method[] {
       return { view: coordinator.members() };
     }),
     change(service.addMember, (request, ms) => operator.addMember(request, ms)),
-    change(service.removeMember, (request, ms) => operator.removeMember(request, ms)),
+    counted(service.removeMember, async (request, ms) => {
+      await removeServer({ operator, group, clock }, request, ms);
+      return { isComplete: true };
+    }),
+    change(service.readmitMember, (request, ms) => operator.readmitMember(request, ms)),
     change(service.drainMember, (request, ms) => operator.drainMember(request, ms)),
     change(service.reorderChain, (request, ms) => operator.reorderChain(request, ms)),
     change(service.recoverChain, (request, ms) => operator.recoverChain(request, ms)),

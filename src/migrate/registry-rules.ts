@@ -12,6 +12,10 @@ export interface RegistryRules {
   readonly mayShareAddress: boolean;
   /** Only `chain min-copies` lowers the minimum of copies, and a restore lists its founders. `min-copies.ts` has the former rule. */
   readonly keepsMajority: boolean;
+  /** A member that is added to a running chain may begin as a learner. */
+  readonly hasLearners: boolean;
+  /** The view lists the removed ids. `removed-members.ts` has the former rule. */
+  readonly listsRemoved: boolean;
   /** A member that is added to a running chain is marked `isNew`. */
   readonly marksNewMembers: boolean;
   /** A short view says whether it stems from a reinstated store. */
@@ -25,6 +29,8 @@ export function rulesOf({ records }: Pick<View, 'records'>): RegistryRules {
     knowsOlderCopies: records >= 1,
     mayShareAddress: records >= 2,
     keepsMajority: records >= 5,
+    hasLearners: records >= 5,
+    listsRemoved: records >= 5,
     marksNewMembers: records >= 4,
     marksReinstatement: records >= 4,
     placesMembers: records >= 4,

@@ -3,7 +3,9 @@ import {
   type EtcdMember,
   type Member,
   MemberState,
+  type RemovedMember,
   type View,
+  type Witness,
 } from '../gen/keychaindb/v1/coordinator.js';
 
 /*
@@ -67,14 +69,23 @@ export function isFullMember({ spare, surplus }: Pick<Member, 'spare' | 'surplus
   return !spare || surplus === true;
 }
 
+/**
+ * S3: what a member is. A full member has a place in the chain unless it is surplus, and its server takes a free vote. A replica only
+ * stands in. A learner does neither.
+ */
+export function kindOf(member: Member): 'learner' | 'full' | 'replica' {
+  if (member.learner === true) return 'learner';
+  return isFullMember(member) ? 'full' : 'replica';
+}
+
 /** V4: is the member of a zone that the chain is meant to stay in? */
 export function isOfNamedZone({ zones }: View, { zone = '' }: Member): boolean {
   return zones?.names.includes(zone) ?? true;
 }
 
-/** V4: a spare of another zone stays outside the chain. */
+/** A learner stays outside the chain, and so does a spare of another zone (V4). */
 export function mayEnter(view: View, member: Member): boolean {
-  return !member.spare || isOfNamedZone(view, member);
+  return !member.spare || (member.learner !== true && isOfNamedZone(view, member));
 }
 
 /** The member serves, or is a replica. */
@@ -88,6 +99,30 @@ export function etcdMembersOf(view: View | undefined): readonly EtcdMember[] {
 }
 
 const noEtcdMembers: readonly EtcdMember[] = [];
+
+/** Has `MemberAdd` announced a server that is yet to start at this address? */
+export function isAnnounced(view: View, address: string): boolean {
+  return etcdMembersOf(view).some((each) => each.node === '' && each.address === address);
+}
+
+/** S3: does this learner wait for `MemberPromote`? */
+export function awaitsPromotion(view: View | undefined, id: string): boolean {
+  const isHeld = etcdMembersOf(view).some(({ node, learner }) => learner && node === id);
+  return isHeld && nodesOf(view).some((node) => node.id === id && node.learner === true);
+}
+
+export function removedIn(view: View | undefined): readonly RemovedMember[] {
+  return view?.removed?.members ?? [];
+}
+
+/** S5: must the process with this id and address stay out? */
+export function isKeptOut(
+  view: View,
+  { id, address }: Pick<Member, 'id' | 'address'>,
+  removed = removedIn(view),
+): boolean {
+  return removed.some((each) => each.id === id) && !isAnnounced(view, address);
+}
 
 /** The SERVING members, head to tail. */
 export function servingOf(view: Chain | undefined): readonly Member[] {
@@ -114,6 +149,11 @@ export function joiningOf(view: Chain): Member | undefined {
 /** Every process that the view names. While a node restarts, these are two of its incarnations. */
 export function everyoneIn(view: Pick<View, 'members' | 'others'>): readonly Member[] {
   return [...view.members, ...view.others];
+}
+
+/** The processes of the nodes, and the witness. */
+export function listedIn(view: View): readonly (Member | Witness)[] {
+  return [...everyoneIn(view), ...(view.witness ? [view.witness] : [])];
 }
 
 /** The newest process of each node. */

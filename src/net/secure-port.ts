@@ -62,7 +62,7 @@ function terminator({
   server.on('secureConnection', (socket) => {
     const take = opening.get(addressOf(socket));
     // Read now: this also clears the error that OpenSSL keeps of an untrusted certificate, which would fail the first read.
-    peerOf(socket, certificates.serverNames);
+    peerOf(socket, certificates.naming);
     if (take === undefined) socket.destroy();
     else take(socket);
   });

@@ -1,6 +1,7 @@
 import { isIP } from 'node:net';
 import { addressOf } from '../base/address.js';
 import type { Cancel, Clock } from '../base/clock.js';
+import type { View } from '../gen/keychaindb/v1/coordinator.js';
 
 /*
  * N6: who a process expects at an address, and where it dials that address. Every stream and call of the process uses this one book.
@@ -36,6 +37,8 @@ const entriesMax = 512;
 export class AddressBook {
   readonly #clock: Pick<Clock, 'after'>;
   #listed: readonly Listed[] = [];
+  #servers: ReadonlyMap<string, string> = new Map();
+  #view: View | undefined;
   #coordinators: readonly string[] = [];
   /** By address, the id that has advertised it last. Views do not list separate coordinators. */
   readonly #advertised = new Map<string, string>();
@@ -47,6 +50,35 @@ export class AddressBook {
 
   constructor(clock: Pick<Clock, 'after'>) {
     this.#clock = clock;
+  }
+
+  /** @param servers host:port by id, from the flags */
+  list(servers: ReadonlyMap<string, string>): void {
+    this.#servers = servers;
+  }
+
+  /** Keeps the newest view that any role of this process has seen. */
+  know(view: View | undefined): void {
+    if (view !== undefined && view.epoch >= (this.#view?.epoch ?? 0)) this.#view = view;
+  }
+
+  /**
+   * The addresses at which an operator has placed this server: in the flags, in the view, or by `MemberAdd` and `MemberUpdate`. Nothing
+   * that a caller says is among them.
+   */
+  addressesOf(id: string): readonly string[] {
+    const view = this.#view;
+    const { members = [], others = [], witness, removed, etcdMembers } = view ?? {};
+    const listed = [...members, ...others, ...(witness ? [witness] : [])].filter(
+      (m) => m.id === id,
+    );
+    // An announced server has no name yet, so it may have any that no member has.
+    const announced = (etcdMembers?.members ?? []).filter(
+      ({ node }) => node === (listed.length > 0 ? id : ''),
+    );
+    const former = (removed?.members ?? []).filter((each) => each.id === id);
+    const all = [...listed, ...announced, ...former].map(({ address }) => address);
+    return [...new Set([...all, this.#servers.get(id) ?? ''])].filter((address) => address !== '');
   }
 
   /** @param nodes of the newest view */

@@ -123,6 +123,7 @@ const rules: ReadonlyMap<string, Rule> = new Map([
   rule(CoordinatorService.snapshotCluster, forOperators),
   rule(CoordinatorService.addMember, forOperators),
   rule(CoordinatorService.removeMember, forOperators),
+  rule(CoordinatorService.readmitMember, forOperators),
   // A node that ends leaves the chain first.
   rule(CoordinatorService.drainMember, { ...forOperators, ofNode: ({ id }) => id }),
   rule(CoordinatorService.reorderChain, forOperators),

@@ -31,6 +31,8 @@ export interface PeersConfig {
   readonly listen: string;
   /** host:port that the others dial; undefined: where the process listens. */
   readonly advertise: string | undefined;
+  /** No flag has named `advertise`, so the address in the data directory wins over it (S2). */
+  readonly isDefault?: boolean;
 }
 
 export interface WitnessConfig {
@@ -43,8 +45,8 @@ export type ProbeAddresses = Pick<ProxyConfig, 'listen'>;
 
 export interface CoordinatorConfig extends Pick<RaftOptions, 'snapshotEntries' | 'keptEntries'> {
   readonly dataDir: string;
-  /** The servers by id (R35). It stands in place of `initialCluster`, `join` and `replace`. */
-  readonly cluster?: ReadonlyMap<string, string> | undefined;
+  /** Set for a server. */
+  readonly cluster?: ClusterList | undefined;
   /**
    * Asked when all servers of `cluster` are empty, before this one stores anything. 'restored': it has filled the data directory.
    * @param isFirst true for one server of the list, which is no witness
@@ -52,11 +54,18 @@ export interface CoordinatorConfig extends Pick<RaftOptions, 'snapshotEntries' |
   readonly beforeFounding?:
     | ((isFirst: boolean) => Promise<'found' | 'restored' | { readonly wait: string }>)
     | undefined;
-  /** Either the founders by id, or host:port of a running cluster. */
+  /** For a separate coordinator: either the founders by id, or host:port of a running cluster. */
   readonly initialCluster?: ReadonlyMap<string, string> | undefined;
   readonly join?: readonly string[] | undefined;
-  /** The id of a server with a lost disk: this server takes its place. */
-  readonly replace?: string | undefined;
+}
+
+/** R35: all that the flags of a server say about its cluster, however they were spelt. */
+export interface ClusterList {
+  /** host:port by id. */
+  readonly servers: ReadonlyMap<string, string>;
+  readonly mayFound: boolean;
+  /** No other machine can have known this server, so it need not listen for members before it founds. */
+  readonly isPrivate?: boolean;
 }
 
 export interface NodeConfig

@@ -22,7 +22,7 @@ interface LifeEvents {
   /** The server has started without the store that the cluster knew. `at`: wall milliseconds. */
   DiskReplaced: { dir: string; at: number };
   VoteLost: { coordinator: string; cause: 'removed' | 'rolledBack' | 'damaged'; why?: string };
-  RemovedFromCluster: object;
+  RemovedFromCluster: { why: string };
   MovedToSuccessor: { clusterId: string; isFounder: boolean };
   RecoveryCancelled: object;
   ForeignClusterMet: { peer: Stranger; ownClusterId: string };
@@ -54,10 +54,6 @@ const lostVotes = {
   damaged: 'has no usable store',
 } as const;
 
-export function removalNotice(id: string): string {
-  return `${id} was removed from the cluster: stop it. If it is started again, it joins again`;
-}
-
 const lines: { [Type in keyof LifeEvents]?: (event: EventOf<Type>, id: string) => Line } = {
   Waiting: ({ why, isLong }, id) => [isLong ? 'warn' : 'info', `${id} waits: ${why}`],
   Founded: ({ clusterId }, id) => ['info', `${id} founds the new cluster ${clusterId}`],
@@ -70,7 +66,7 @@ const lines: { [Type in keyof LifeEvents]?: (event: EventOf<Type>, id: string) =
     'warn',
     `the coordinator ${coordinator} ${lostVotes[cause]}${why ? ` (${why})` : ''}: ${id} joins again`,
   ],
-  RemovedFromCluster: (_, id) => ['warn', removalNotice(id), { reason: 'MEMBER_REMOVED' }],
+  RemovedFromCluster: ({ why }, id) => ['warn', `${id}: ${why}`, { reason: 'MEMBER_REMOVED' }],
   MovedToSuccessor: ({ clusterId, isFounder }, id) => [
     'warn',
     `${id} ${isFounder ? 'founds' : 'joins'} the cluster ${clusterId}, which replaces its former one`,

@@ -27,14 +27,15 @@ export class Life {
   #resolve: (how: 'stopped' | 'restart') => void = () => undefined;
   #reject: (error: unknown) => void = () => undefined;
 
-  constructor(isAutomatic: boolean, jobs: Jobs, { clock, random, life$, fatal }: Host) {
-    this.#state = startOfLife(isAutomatic);
+  constructor(isServer: boolean, jobs: Jobs, { clock, random, life$, fatal }: Host) {
+    this.#state = startOfLife(isServer);
     this.ended = new Promise((resolve, reject) => {
       [this.#resolve, this.#reject] = [resolve, reject];
     });
     const run = (job: Job): void => {
+      const answer = this.#inPhase();
       const perform = jobs[job.type] as (job: Job) => ReturnType<Jobs[Job['type']]>;
-      perform(job).then((input) => input && this.give(input), this.#reject);
+      perform(job).then((input) => input && answer(input), this.#reject);
     };
     const ofJobs = Object.fromEntries(Object.keys(jobs).map((type) => [type, run]));
     this.#loop = new Loop({
@@ -43,7 +44,8 @@ export class Life {
         ...(ofJobs as Record<Job['type'], typeof run>),
         setTimer: ({ ms, isJittered }) => {
           const factor = isJittered ? 0.5 + random.float() : 1;
-          clock.after(ms * factor, () => this.give({ type: 'TimerFired' }));
+          const answer = this.#inPhase();
+          clock.after(ms * factor, () => answer({ type: 'TimerFired' }));
         },
         end: ({ how }) => {
           this.#loop.close();
@@ -56,6 +58,15 @@ export class Life {
     life$
       .pipe(filter(({ type }) => type === 'Halted'))
       .subscribe(() => this.give({ type: 'Halted' }));
+  }
+
+  /** A poll ends with its phase. Otherwise one from before a removal would run beside the poll of the removed server. */
+  #inPhase(): (input: LifeInput) => void {
+    const { phase } = this.#state;
+    return (input) => {
+      const isPoll = input.type === 'Blocked' || input.type === 'TimerFired';
+      if (!isPoll || phase === this.#state.phase) this.give(input);
+    };
   }
 
   get phase(): PhaseName {

@@ -34,7 +34,6 @@ export type Phase = Kinds<{
   noVote: { deadline: number };
   empty: object;
   opening: object;
-  ordered: object;
   joining: object;
   voteless: object;
   running: object;
@@ -54,6 +53,8 @@ export interface Inspection {
   /** A restore has made it, and no node has run on it. */
   readonly isRestored: boolean;
   readonly isVoteDamaged: boolean;
+  /** It has no vote, and its stored view keeps it out (S5). */
+  readonly isRemoved: boolean;
   /** It has no vote, and names no cluster. */
   readonly isEmpty: boolean;
 }
@@ -68,7 +69,6 @@ export type LifeInput = Kinds<{
   SameBackupFound: { successor: Succession };
   Moved: object;
   VoteReplaced: Pick<Inspection, 'isEmpty'>;
-  JoinOrdered: object;
   /** The process has a place in a cluster, and may open its roles. */
   Admitted: object;
   Listening: object;
@@ -93,7 +93,6 @@ export type Job = Kinds<{
   replaceVote: object;
   giveUpVote: { why: string };
   foundOrJoin: object;
-  joinAsOrdered: object;
   openRoles: object;
   completeMembership: object;
   takeFreeVote: object;
@@ -101,7 +100,7 @@ export type Job = Kinds<{
   startTicks: object;
   seekSuccessor: object;
   closeRoles: { leaves: boolean; restart?: Restart };
-  stayOut: object;
+  awaitReturn: object;
   closeProbes: object;
 }>;
 
@@ -116,48 +115,72 @@ export type LifeEffect =
 
 export interface LifeState {
   phase: Phase;
-  /** A server with `--cluster` (R35). */
-  readonly isAutomatic: boolean;
+  /** False: the process has a separate role. */
+  readonly isServer: boolean;
   isServed: boolean;
   /** R36: the ticks for which it has not heard its cluster, or 'asking' during a survey. */
   survey: number | 'asking';
 }
 
 type Trigger = LifeInput['type'] | Restart['type'];
-export type Transition = readonly [from: readonly PhaseName[], trigger: Trigger, to: PhaseName];
+/** The facts that the guards of the transitions ask for. */
+type Facts = Partial<Inspection> & { readonly hasVote?: boolean } & Pick<
+    LifeState,
+    'isServer' | 'phase'
+  >;
+export type Transition = readonly [
+  from: readonly PhaseName[],
+  trigger: Trigger,
+  to: PhaseName,
+  guard?: (facts: Facts) => boolean | undefined,
+];
 
 const serving = ['joining', 'voteless', 'running'] as const;
 const withRoles = ['opening', ...serving] as const;
 const ending = ['restarting', 'stopping', 'removed'] as const;
 
-/** By the words that the diagram shows. */
+const isEmptyServer = ({ isServer, isEmpty }: Facts): boolean | undefined => isServer && isEmpty;
+const isRemoval = ({ phase }: Facts): boolean =>
+  phase.type === 'restarting' && phase.restart.type === 'removed';
+
+/** By the words that the diagram shows. The first row that fits is taken. */
 export const transitions = {
-  'a recovery has replaced its cluster': [['inspecting'], 'Inspected', 'moving'],
-  'it holds a restored backup': [['inspecting'], 'Inspected', 'restored'],
-  'its vote is damaged or rolled back': [['inspecting'], 'Inspected', 'noVote'],
-  'it has --cluster, and no data': [['inspecting'], 'Inspected', 'empty'],
-  'it has data, or runs without --cluster': [['inspecting'], 'Inspected', 'opening'],
+  'a recovery has replaced its cluster': [
+    ['inspecting'],
+    'Inspected',
+    'moving',
+    (f) => !!f.successor,
+  ],
+  'it holds a restored backup': [['inspecting'], 'Inspected', 'restored', (f) => f.isRestored],
+  'its vote is damaged or rolled back': [
+    ['inspecting'],
+    'Inspected',
+    'noVote',
+    (f) => f.isVoteDamaged,
+  ],
+  'its stored view keeps it out': [['inspecting'], 'Inspected', 'removed', (f) => f.isRemoved],
+  'it is a server without data': [['inspecting'], 'Inspected', 'empty', isEmptyServer],
+  'it has data, or a separate role': [['inspecting'], 'Inspected', 'opening'],
   'another server runs from the same backup': [['restored'], 'SameBackupFound', 'moving'],
   'it begins a cluster with its backup': [['restored'], 'Admitted', 'opening'],
   'its stores belong to the other cluster': [['moving'], 'Moved', 'inspecting'],
-  'the vote was all that it had': [['noVote'], 'VoteReplaced', 'empty'],
+  'the vote was all that it had': [['noVote'], 'VoteReplaced', 'empty', isEmptyServer],
   'the damaged store is replaced': [['noVote'], 'VoteReplaced', 'opening'],
   'it has restored the archive': [['empty'], 'BackupRestored', 'inspecting'],
   'it has founded or joined a cluster': [['empty'], 'Admitted', 'opening'],
-  '--join or --replace orders it to join': [['opening'], 'JoinOrdered', 'ordered'],
-  'it listens, and has --cluster': [['opening'], 'Listening', 'joining'],
-  'it listens, without --cluster': [['opening'], 'Listening', 'running'],
-  'the cluster has admitted it': [['ordered'], 'Admitted', 'opening'],
-  'it has its place and its vote': [['joining'], 'Placed', 'running'],
+  'it listens, and is a server': [['opening'], 'Listening', 'joining', (f) => f.isServer],
+  'it listens, and has a separate role': [['opening'], 'Listening', 'running'],
+  'it has its place and its vote': [['joining'], 'Placed', 'running', (f) => f.hasVote],
   'it is a replica, or no vote is free': [['joining'], 'Placed', 'voteless'],
   'it has got a vote': [['joining', 'voteless'], 'voteAdded', 'restarting'],
-  'an operator has removed it': [['running'], 'removed', 'restarting'],
+  'an operator has removed it': [serving, 'removed', 'restarting'],
   'it has founded or found a successor': [withRoles, 'recovered', 'restarting'],
   'its vote was removed or rolled back': [withRoles, 'voteLost', 'restarting'],
   'it abandons a state transfer': [withRoles, 'copyRestored', 'restarting'],
   'it is told to stop': [serving, 'Signalled', 'stopping'],
+  'its roles are closed after its removal': [['restarting'], 'Closed', 'removed', isRemoval],
   'its roles are closed': [['restarting'], 'Closed', 'inspecting'],
-  'its roles are closed after its removal': [['restarting'], 'Closed', 'removed'],
+  'it was added again, or its cluster has a successor': [['removed'], 'Admitted', 'inspecting'],
   'it is told to stop during a restart': [['restarting'], 'Signalled', 'stopping'],
   'it is told to stop after its removal': [['removed'], 'Signalled', 'stopping'],
   'all is closed': [['stopping'], 'Closed', 'stopped'],
@@ -170,8 +193,7 @@ export const transitions = {
 
 /** The inputs that change nothing in a phase. They come from jobs and timers that began before the roles were told to close. */
 const lateInputs: Partial<Record<LifeInput['type'], readonly PhaseName[]>> = {
-  Blocked: ending,
-  TimerFired: ending,
+  Admitted: ['stopping'],
   Placed: ending,
   Ticked: ending,
   SurveyEnded: ending,
@@ -186,9 +208,9 @@ const polls = {
   restored: ['compareBackups', 250],
   noVote: ['replaceVote', 500],
   empty: ['foundOrJoin', 200],
-  ordered: ['joinAsOrdered', 500],
   joining: ['completeMembership', 250],
   voteless: ['takeFreeVote', 1_000],
+  removed: ['awaitReturn', 1_000],
 } as const satisfies Partial<Record<PhaseName, readonly [Job['type'], number]>>;
 
 /** Further milliseconds that an empty server waits after `beforeFounding` has said no. */
@@ -199,8 +221,8 @@ export const tickMs = 1_000;
 /** Servers that a server without a quorum asks in one tick, on average: a large cluster is surveyed less often. */
 const askedPerTick = 8;
 
-export function startOfLife(isAutomatic: boolean): LifeState {
-  return { phase: { type: 'inspecting' }, isAutomatic, isServed: false, survey: 0 };
+export function startOfLife(isServer: boolean): LifeState {
+  return { phase: { type: 'inspecting' }, isServer, isServed: false, survey: 0 };
 }
 
 type Step = Decision<LifeEvent, LifeEffect>;
@@ -211,20 +233,18 @@ export function lifeStep(state: LifeState, input: LifeInput, now: number): Step 
   if (lateInputs[input.type]?.includes(from)) return only();
   const within = stepWithin(state, input, now);
   if (within !== undefined) return within;
-  const next = nextPhase(state, input, now);
   const trigger = input.type === 'RestartNeeded' ? input.restart.type : input.type;
-  const [why] =
-    Object.entries<Transition>(transitions).find(
-      ([, [phases, on, to]]) => phases.includes(from) && on === trigger && to === next?.type,
-    ) ?? [];
-  assert(next !== undefined && why !== undefined, 'an input has a transition', { from, trigger });
+  const facts = { ...input, isServer: state.isServer, phase: state.phase };
+  const found = Object.entries<Transition>(transitions).find(
+    ([, [phases, on, , guard]]) =>
+      phases.includes(from) && on === trigger && (!guard || guard(facts)),
+  );
+  assert(found !== undefined, 'an input has a transition', { from, trigger });
+  const [why, [, , to]] = found;
+  const next = phaseOf(to, input, now);
   const effects = effectsOf(state, input, next);
-  // Also if a signal ends the restart: a supervisor may start the server again, and the operator must know that it then rejoins.
-  const isRemoved = state.phase.type === 'restarting' && state.phase.restart.type === 'removed';
   state.phase = next;
-  const events: LifeEvent[] = [{ type: 'PhaseChanged', from, to: next.type, why }];
-  if (isRemoved) events.push({ type: 'RemovedFromCluster' });
-  return { events, effects };
+  return { events: [{ type: 'PhaseChanged', from, to, why }], effects };
 }
 
 function only(...effects: readonly LifeEffect[]): Step {
@@ -283,68 +303,33 @@ function ticked(state: LifeState, { hearsCluster, others }: OfKind<LifeInput, 'T
   return only({ type: 'seekSuccessor' });
 }
 
-function nextPhase(state: LifeState, input: LifeInput, now: number): Phase | undefined {
-  const { phase, isAutomatic } = state;
-  const withSoundVote = (isEmpty: boolean): Phase => ({
-    type: isAutomatic && isEmpty ? 'empty' : 'opening',
-  });
-  switch (input.type) {
-    case 'Inspected': {
-      const { successor, isRestored, isVoteDamaged, isEmpty } = input;
-      if (successor !== undefined)
-        return { type: 'moving', successor: successor === 'stored' ? undefined : successor };
-      if (isRestored) return { type: 'restored' };
-      return isVoteDamaged
-        ? { type: 'noVote', deadline: now + voteWaitMsMax }
-        : withSoundVote(isEmpty);
-    }
-    case 'SameBackupFound':
-      return { type: 'moving', successor: input.successor };
-    case 'Moved':
-    case 'BackupRestored':
-      return { type: 'inspecting' };
-    case 'VoteReplaced':
-      return withSoundVote(input.isEmpty);
-    case 'JoinOrdered':
-      return { type: 'ordered' };
-    case 'Admitted':
-      return { type: 'opening' };
-    case 'Listening':
-      return { type: isAutomatic ? 'joining' : 'running' };
-    case 'Placed':
-      return { type: input.hasVote ? 'running' : 'voteless' };
-    case 'RestartNeeded':
-      return { type: 'restarting', restart: input.restart };
-    case 'Signalled':
-      return { type: 'stopping' };
-    case 'Closed':
-      if (phase.type !== 'restarting') return { type: 'stopped' };
-      // A removed server must not exit: its supervisor would start it again, and so undo the removal.
-      return { type: phase.restart.type === 'removed' ? 'removed' : 'inspecting' };
-    case 'Halted':
-      return { type: 'halted' };
-    default:
-      return undefined;
+/** Gives a phase what it keeps of the input that begins it. */
+function phaseOf(type: PhaseName, input: LifeInput, now: number): Phase {
+  if (type === 'noVote') return { type, deadline: now + voteWaitMsMax };
+  if (type === 'moving') {
+    const successor = 'successor' in input ? input.successor : undefined;
+    return { type, successor: successor === 'stored' ? undefined : successor };
   }
+  if (type !== 'restarting') return { type };
+  assert(input.type === 'RestartNeeded', 'a restart has a cause');
+  return { type, restart: input.restart };
 }
 
 /** What the process does on its way from its present phase to the next. */
 function effectsOf(state: LifeState, input: LifeInput, next: Phase): readonly LifeEffect[] {
-  const { phase, isServed, isAutomatic } = state;
+  const { phase, isServed, isServer } = state;
   switch (next.type) {
     case 'inspecting':
       // The roles start again with a new host, and so with a new life.
-      return [phase.type === 'restarting' ? { type: 'end', how: 'restart' } : { type: 'inspect' }];
+      return [isServed ? { type: 'end', how: 'restart' } : { type: 'inspect' }];
     case 'moving':
       return [{ type: 'move', successor: next.successor }];
     case 'opening':
       return [{ type: 'openRoles' }];
     case 'running':
-      return isAutomatic ? [{ type: 'awaitRemoval' }] : [];
+      return isServer ? [{ type: 'awaitRemoval' }] : [];
     case 'restarting':
       return isServed ? [closeFor(next.restart)] : [];
-    case 'removed':
-      return [{ type: 'stayOut' }];
     case 'stopping':
       if (phase.type === 'removed') return [{ type: 'closeProbes' }];
       // A restart that has begun to close the roles finishes its work on the stores.

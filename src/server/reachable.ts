@@ -26,17 +26,7 @@ export interface JoiningServer {
   readonly host: Host;
 }
 
-/** `probeOwnAddress` for a server that does not listen yet. */
-export async function checkReachable(
-  server: JoiningServer,
-  coordinators: readonly string[],
-): Promise<void> {
-  const { listen, host } = server;
-  const listener = await host.listen({ address: listen, flag: '--peer-listen', methods: [] });
-  await probeOwnAddress(server, coordinators).finally(() => listener.close());
-}
-
-/** Rejects with NOT_SERVING if coordinators have tried the address, and none has reached it. Those without the method don't try. */
+/** Rejects with NOT_SERVING if coordinators have tried the address, and none has reached it. */
 export async function probeOwnAddress(
   { listen, address, host }: JoiningServer,
   coordinators: readonly string[],

@@ -11,7 +11,7 @@ import type {
   SurvivingCopy,
   Survivor,
 } from '../gen/keychaindb/v1/recovery.js';
-import { everyoneIn, isFullMember, isSurvivor, nodesOf } from '../model/view.js';
+import { everyoneIn, isSurvivor, kindOf, listedIn, nodesOf } from '../model/view.js';
 
 /*
  * R36: the decisions of a recovery, as pure functions of what the servers answer.
@@ -115,7 +115,7 @@ export function planRecovery(survey: Survey, planner: string): RecoveryPlan {
   }
   // A process without a name has answered only as a coordinator (recovery-survey.ts).
   const answering = new Set(survivors.flatMap(({ id }) => id || []));
-  const nodes = [...everyoneIn(newest), ...(newest.witness ? [newest.witness] : [])];
+  const nodes = listedIn(newest);
   const separate = survivors
     .flatMap(({ group }) => group?.members ?? [])
     .filter(({ address }) => !nodes.some((node) => node.address === address))
@@ -201,7 +201,7 @@ export function foundSuccessor(
   const blank = { ...Member.decode(noBytes), since: wall };
   const own = nodesOf(former).find((m) => m.id === id);
   // V3: the cluster goes on in the zone of a replica, so it needs members and votes there.
-  const newZone = own !== undefined && !isFullMember(own) ? own.zone : undefined;
+  const newZone = own !== undefined && kindOf(own) === 'replica' ? own.zone : undefined;
   const others = nodesOf(former)
     .filter((m) => m.id !== id && m.address !== address)
     .map((m) => ({
@@ -209,9 +209,9 @@ export function foundSuccessor(
       id: m.id,
       address: m.address,
       zone: m.zone,
-      ...(newZone !== undefined && m.zone === newZone
+      ...(newZone !== undefined && m.zone === newZone && m.learner !== true
         ? { spare: false }
-        : { spare: m.spare, surplus: m.surplus }),
+        : { spare: m.spare, surplus: m.surplus, ...(m.learner && { learner: true, isNew: true }) }),
       state: MemberState.OFFLINE,
     }));
   const epoch = former.epoch + epochsAhead;
@@ -252,7 +252,7 @@ export function foundSuccessor(
   return { view, addresses: [address], group: loneGroup(kept, survivors, former) };
 }
 
-/** No coordinator gets an old id: `--initial-cluster` would take it for a founder. */
+/** No coordinator gets an old id: a lost server may have voted under it. */
 function loneGroup(
   { id, address }: Survivor,
   survivors: readonly Survivor[],

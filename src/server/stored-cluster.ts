@@ -5,7 +5,7 @@ import { rememberSeen } from '../chain/store/node-store.js';
 import type { View } from '../gen/keychaindb/v1/coordinator.js';
 import type { Contact, DataFolder } from '../log/directory/data-folder.js';
 import { getChecked } from '../log/engine/record.js';
-import { everyoneIn, isFullMember } from '../model/view.js';
+import { everyoneIn, isFullMember, kindOf, listedIn, removedIn } from '../model/view.js';
 import type { OwnCluster } from '../rpc/own-cluster.js';
 import type { Dialer } from '../rpc/streams/channel.js';
 import type { Host } from './host.js';
@@ -23,6 +23,8 @@ export interface StoredCluster {
   readonly view: View | undefined;
   /** A replica, which gets no vote. Undefined: the view lacks the node. */
   readonly isSpare: boolean | undefined;
+  /** host:port at which the cluster knows this server. */
+  readonly address: string | undefined;
 }
 
 /** A damaged view counts as absent: the node deals with the damage when it opens its store. */
@@ -43,7 +45,11 @@ export function clusterIn(
     coordinators: contact?.coordinators ?? [],
     members: all.flatMap((each) => (isFullMember(each) && each.id !== id ? each.address : [])),
     view: seen,
-    isSpare: own && !isFullMember(own),
+    isSpare: own && kindOf(own) === 'replica',
+    address:
+      (seen &&
+        [...removedIn(seen), ...listedIn(seen)].findLast((each) => each.id === id)?.address) ||
+      undefined,
   };
 }
 

@@ -1,4 +1,5 @@
 import { KeychainError } from '../base/errors.js';
+import { commandLine } from '../base/shell-command.js';
 import { plain } from '../base/terminal-text.js';
 import { settlingMs } from '../base/timing.js';
 import { ChainService } from '../gen/keychaindb/v1/chain.js';
@@ -13,6 +14,7 @@ import { bindRoutes, type Route } from '../net/http/route.js';
 import type { Call } from '../rpc/call.js';
 import { saidInHeaders } from '../rpc/handshake.js';
 import { type Definition, type Method, stream, unary } from '../rpc/method.js';
+import type { Intent } from './bootstrap/intent.js';
 import type { ProbeAddresses } from './config.js';
 import type { Host } from './host.js';
 
@@ -22,6 +24,15 @@ import type { Host } from './host.js';
 const newReasonMs = 3_000;
 /** Milliseconds between lines with the same reason. */
 const sameReasonMs = 30_000;
+
+/** S5: what a removed server says to its log, to health checks and to clients. */
+export function removalNotice(own: Pick<Intent, 'id' | 'address' | 'wantsSpare'>): string {
+  const add = commandLine(
+    ['member', 'add', ...(own.wantsSpare ? ['--spare'] : [])],
+    [own.id, own.address],
+  );
+  return `it was removed from the cluster, and stays out. Stop it, or let it join again with \`${add}\``;
+}
 
 /** Why a server waits. It is logged if the wait lasts, and as a warning if it lasts long. */
 export class WaitReason {

@@ -275,8 +275,8 @@ t.test('servers without a vote are not healthy while one failure ends the quorum
     const nodes = ids.map((id) => node(id));
     return reportOf(ids.map(serving), nodes, coordinators, 'a');
   };
-  t.match(withVotes(1).problems, [{ kind: 'coordinators-few', command: /restart b, c, d,/ }]);
-  t.match(withVotes(2).problems, [{ kind: 'coordinators-few', command: /restart c, d,/ }]);
+  t.match(withVotes(1).problems, [{ kind: 'coordinators-few', command: /log of b, c, d$/ }]);
+  t.match(withVotes(2).problems, [{ kind: 'coordinators-few', command: /log of c, d$/ }]);
   t.same(problemsOf(withVotes(3)), []);
 });
 

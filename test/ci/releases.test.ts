@@ -21,8 +21,13 @@ t.test(
   },
 );
 
-for (const [how, isSecure] of Object.entries({ 'without TLS': false, 'with TLS': true })) {
+const ways = {
+  "without TLS, and with etcd's --initial-cluster": { founding: '--initial-cluster' },
+  'with TLS and --cluster': { isSecure: true },
+} as const;
+
+for (const [how, options] of Object.entries(ways)) {
   t.test(`three servers are upgraded under writes, ${how}`, needsHistory, (t) =>
-    keepsEverything(t, 'upgraded under writes', { isSecure }),
+    keepsEverything(t, 'upgraded under writes', options),
   );
 }

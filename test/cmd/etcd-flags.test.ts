@@ -54,7 +54,7 @@ t.test('flags with the same meaning work', async (t) => {
     ['--auth-token jwt,priv-key=k,ttl=10m', { authTokenTtl: 600_000 }],
     [
       '--initial-cluster-state existing --initial-cluster s0=http://a:2,s1=http://b:2',
-      { join: ['a:2', 'b:2'], advertise: 'b:2', initialCluster: undefined },
+      { initialClusterState: 'existing' },
     ],
     [
       '--cipher-suites TLS_RSA_WITH_AES_128_CBC_SHA,TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305',
@@ -75,7 +75,6 @@ t.test("etcd's defaults apply to its command lines alone", async (t) => {
   t.has(await flagsOf('--listen-client-urls http://127.0.0.1:1'), {
     id: 'default',
     dataDir: 'default.etcd',
-    initialCluster: new Map([['default', 'localhost:2380']]),
   });
   const lone = { id: 'default', listen: 'localhost:2379', peerListen: 'localhost:2380' };
   t.has(await flagsOf(''), { ...lone, dataDir: 'default.etcd' });
@@ -115,8 +114,12 @@ t.test("etcd's syntax and special values are read as etcd reads them", async (t)
     [`--name etcd@${'a'.repeat(69)}`, { id: `etcd@${'a'.repeat(69)}` }],
     ['--log-level panic', { logLevel: 'fatal' }],
     ['--advertise-client-urls http://0.0.0.0:1', { advertiseClientUrls: undefined }],
-    ['--listen-peer-urls http://0.0.0.0:2', { peerListen: '0.0.0.0:2', advertise: 'localhost:2' }],
+    ['--listen-peer-urls http://0.0.0.0:2', { peerListen: '0.0.0.0:2' }],
     ['--listen-peer-urls http://127.0.0.1:2,http://a:2', { peerListen: 'a:2' }],
+    [
+      '--initial-cluster =http://b:2,s1=http://a:2,=http://c:2',
+      { initialCluster: new Map([['s1', 'a:2']]) },
+    ],
     ['--initial-cluster s1=http://a:2,s1=http://a:3', { initialCluster: new Map([['s1', 'a:2']]) }],
   ] as const) {
     const flags: Record<string, unknown> = { ...(await flagsOf(`${place} ${line}`)) };
@@ -129,7 +132,7 @@ t.test("etcd's syntax and special values are read as etcd reads them", async (t)
 });
 
 t.test('an empty value of a flag that etcd lacks is refused', async (t) => {
-  for (const flag of ['--join', '--cluster', '--id'])
+  for (const flag of ['--cluster', '--id'])
     await t.rejects(flagsOf(`${place} ${flag}=`), new RegExp(flag), flag);
 });
 
@@ -187,13 +190,13 @@ t.test("etcd's variables are read if a flag asks for it", async (t) => {
   t.teardown(() => {
     for (const name of Object.keys(variables)) delete process.env[name];
   });
-  t.notOk((await flagsOf(place))?.clientCertAuth);
+  t.notOk((await flagsOf(`${place} --id s1`))?.clientCertAuth);
   t.match(
     warnings.join(),
-    /^warning: ETCD_CLIENT_CERT_AUTH, ETCD_NAME, ETCD_PROXY: .*--etcd-env\n$/,
+    /^warning: ETCD_CLIENT_CERT_AUTH, ETCD_NAME, ETCD_PROXY: .* ignored beside --id/,
   );
-  t.has(await flagsOf('--etcd-env'), { id: 'other', clientCertAuth: true });
-  t.has(await flagsOf(`--etcd-env ${place} --client-cert-auth=false`), {
+  t.has(await flagsOf(''), { id: 'other', clientCertAuth: true });
+  t.has(await flagsOf(`${place} --client-cert-auth=false`), {
     id: 's1',
     clientCertAuth: false,
   });

@@ -124,7 +124,10 @@ t.test('https:// means TLS', async (t) => {
   t.ok(clientTls(parsed('get a', { KEYCHAINDB_ENDPOINTS: 'https://h:1' })));
   t.notOk(clientTls(parsed('get a --endpoints h:1', { KEYCHAINDB_ENDPOINTS: 'https://h:1' })));
   t.notOk(clientTls(parsed('get a --endpoints https://h:1 --endpoints http://h:1')));
-  t.throws(() => tlsFilesOf(parsed(`${server} --join https://h:3`)), /--join needs --cert-file/);
+  t.throws(
+    () => tlsFilesOf(parsed(`${server} --cluster a=https://h:3`)),
+    /--cluster needs --cert-file/,
+  );
   t.throws(() => tlsFilesOf(parsed(`${server} --listen https://h:3`)), /needs --cert-file/);
   t.ok(tlsFilesOf(parsed(`${server} --listen https://h:3 --cert-file c --key-file k`)).clients);
 });

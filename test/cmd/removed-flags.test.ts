@@ -52,6 +52,9 @@ const removals: readonly (readonly [flag: string, replacement: string, commands:
   ['http', 'extra-listen', 'server proxy'],
   ['http', 'listen', 'coordinator node'],
   ['http-port', 'grpc-port', 'demo'],
+  ['join', 'cluster', 'server'],
+  ['replace', 'cluster', 'server'],
+  ['etcd-env', 'id', 'server'],
   ['archive-new', 'archive', 'server'],
 ];
 

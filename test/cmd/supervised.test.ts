@@ -1,8 +1,7 @@
 import { execFileSync } from 'node:child_process';
-import { chmodSync, existsSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import t from 'tap';
-import { testDir } from '../support/test-dir.js';
+import { until } from '../../tools/lab/base/until.js';
+import { notifySocket } from '../support/systemd.js';
 
 function evaluated(script: string, env: NodeJS.ProcessEnv): string {
   const options = {
@@ -14,16 +13,13 @@ function evaluated(script: string, env: NodeJS.ProcessEnv): string {
 }
 
 t.test('a process notifies systemd, if that waits for it', async (t) => {
-  const dir = testDir(t, { 'systemd-notify': '#!/bin/sh\necho "$@" > "$0.args"' });
-  const args = join(dir, 'systemd-notify.args');
-  chmodSync(join(dir, 'systemd-notify'), 0o755);
+  const { path, notices } = notifySocket(t);
   const script = `(await import('./terminal/process.js')).notifySystemd({ warn: console.log })`;
-  evaluated(script, { PATH: dir });
-  t.notOk(existsSync(args));
-  const NOTIFY_SOCKET = join(dir, 'socket');
-  evaluated(script, { PATH: dir, NOTIFY_SOCKET });
-  t.equal(readFileSync(args, 'utf8'), '--ready\n');
-  t.match(evaluated(script, { PATH: join(dir, 'none'), NOTIFY_SOCKET }), /Install systemd-notify/);
+  t.equal(evaluated(script, {}), '');
+  t.equal(evaluated(script, { NOTIFY_SOCKET: path }), '');
+  await until('the notice', () => notices.length > 0);
+  t.same(notices, ['READY=1']);
+  t.match(evaluated(script, { NOTIFY_SOCKET: `${path}.none` }), /got no readiness notice/);
 });
 
 t.test('the heap is sized by the memory, unless the operator has set its sizes', async (t) => {

@@ -1,4 +1,5 @@
 import t from 'tap';
+import { keptOut } from '../../src/coordinator/registry/membership.js';
 import { noBytes } from '../../src/base/bytes.js';
 import { promiseMs } from '../../src/base/timing.js';
 import { detect, factsOf } from '../../src/coordinator/detector/detector.js';
@@ -225,7 +226,7 @@ t.test(
     t.equal(leader(chain, [newer, ...others]).look(), 'register a');
     t.equal(leader(chain, [...all, [beatOf('d'), 0]]).look(), '');
     t.equal(leader(chain, [...all, [beatOf('d', { join: true }), 0]]).look(), 'addMember d');
-    const removed = { ...chain, incarnations: new Map([...chain.incarnations, ['d', 4]]) };
+    const removed = { ...chain, view: { ...chain.view, ...keptOut([{ id: 'd', address: 'd:1' }]) } };
     t.equal(leader(removed, [...all, [beatOf('d', { join: true }), 0]]).look(), '');
   },
 );

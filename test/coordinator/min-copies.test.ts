@@ -1,16 +1,20 @@
 import t from 'tap';
 import { recordLevelKnown } from '../../src/base/record-level.js';
 import { factsOf } from '../../src/coordinator/detector/detector.js';
+import { noteServers } from '../../src/coordinator/detector/founders.js';
 import { copiesToKeep, openingMsMax } from '../../src/coordinator/detector/limits.js';
 import { whyTooFewCopies } from '../../src/coordinator/detector/removal.js';
-import { awaitsServers, noteServers } from '../../src/coordinator/detector/servers.js';
-import { emptyDetector } from '../../src/coordinator/detector/state.js';
+import { emptyDetector, onHeartbeat } from '../../src/coordinator/detector/state.js';
 import { whyNotRecovered, whyWaits } from '../../src/coordinator/detector/status.js';
 import { assertView } from '../../src/coordinator/registry/invariants.js';
 import { decide } from '../../src/coordinator/registry/registry.js';
 import { evolve } from '../../src/coordinator/registry/registry-state.js';
 import type { ChangeView, RegistryCommand } from '../../src/gen/keychaindb/v1/coordinator.js';
-import { MemberState, type NodeHeartbeat } from '../../src/gen/keychaindb/v1/coordinator.js';
+import {
+  MemberState,
+  type NodeHeartbeat,
+  ServerVote,
+} from '../../src/gen/keychaindb/v1/coordinator.js';
 import { followersOf, servingOf } from '../../src/model/view.js';
 import { evicted, leader, timing } from '../support/detector.js';
 import { beatOf } from '../support/heartbeats.js';
@@ -298,19 +302,19 @@ t.test('an operator gives up no store unless the minimum remains, heard and inta
   t.equal(why(all, { b: damaged, c: damaged }), '', 'c is no better');
 });
 
-t.test('servers get the minimum', async (t) => {
-  const known = (nodes: string) => ({
-    registry: registryOf(view(1, '', nodes)),
-    coordinators: [...'abc'].map((id) => ({ id, address: `${id}:1` })),
-    ...{ isLeader: true, isInformed: true, address: 'a:1', addresses: [], founders: [] },
-  });
-  t.equal(noteServers(known('a b c'))?.command?.$case, 'noteServers');
-  t.equal(noteServers(known('a b x'))?.command?.$case, 'noteServers');
-  t.equal(noteServers(known('a x y'))?.command?.$case, 'noteServers', 'one, with replicas');
-  t.equal(noteServers(known('x y')), undefined);
-  const waits = (nodes: string, now: number) =>
-    awaitsServers(known(nodes), emptyDetector(0), timing, now);
-  t.same([waits('a b', 1_000), waits('a b', 60_000), waits('x y', 1_000)], [true, false, false]);
+t.test('a cluster gets the minimum of servers when one says that it votes', async (t) => {
+  const due = (vote?: ServerVote) => {
+    const registry = registryOf({ ...view(1, 'a'), records });
+    const detector = emptyDetector(0);
+    onHeartbeat(detector, beatOf('a', { vote }), 0);
+    const group = { coordinators: [], addresses: [], founders: [] };
+    const known = { ...group, registry, isLeader: true, isInformed: true, address: 'a:1' };
+    return noteServers(known, factsOf(registry, detector, timing, 0))?.command?.$case;
+  };
+  t.same(
+    [due(ServerVote.HELD), due(ServerVote.AWAITED), due()],
+    ['noteServers', undefined, undefined],
+  );
 });
 
 /** A short view in which a was reinstated, and b is eligible. */

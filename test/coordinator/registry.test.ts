@@ -14,7 +14,10 @@ import '../support/seed.js';
 const storeOf = (id: string): Uint8Array => Buffer.alloc(16, id);
 
 const create: RegistryCommand = {
-  command: { $case: 'createCluster', value: { clusterId: Buffer.alloc(16, 7), chainId: 1 } },
+  command: {
+    $case: 'createCluster',
+    value: { clusterId: Buffer.alloc(16, 7), chainId: 1, founders: [] },
+  },
 };
 const add = (
   id: string,

@@ -1,19 +1,16 @@
 /* Operators stop the next server when the health checks pass, so the checks must speak of the server that is asked. */
 
 import { once } from 'node:events';
-import { chmodSync, existsSync } from 'node:fs';
-import { delimiter, join } from 'node:path';
+import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { ChannelCredentials, Client } from '@grpc/grpc-js';
 import t from 'tap';
 import { until } from '../../tools/lab/base/until.js';
 import { restoreInto, runVerb } from '../../tools/lab/processes/restored.js';
 import { planLab, startLab } from '../support/labs.js';
-import { testDir } from '../support/test-dir.js';
+import { notifySocket } from '../support/systemd.js';
 
-const bin = testDir(t, { 'systemd-notify': '#!/bin/sh\necho "$@" > "$NOTIFY_SOCKET"' });
-chmodSync(join(bin, 'systemd-notify'), 0o755);
-const lab = await planLab(t, { env: { PATH: [bin, process.env['PATH']].join(delimiter) } });
+const lab = await planLab(t);
 lab.named('s3').flags = ['--workers=2'];
 
 t.test('after a restore, `wait` counts the servers of --cluster', async (t) => {
@@ -90,14 +87,14 @@ t.test('a member that hears nobody is not ready, though its view still names it'
 });
 
 t.test('systemd gets READY only when the server has joined', async (t) => {
-  const notice = join(lab.dir, 'notice');
+  const { path, notices } = notifySocket(t);
   await lab.kill('s1');
-  lab.named('s1').env = { NOTIFY_SOCKET: notice };
+  lab.named('s1').env = { NOTIFY_SOCKET: path };
   await once(lab.start('s1'), 'message');
   const wait = ['wait', '--timeout=500ms', '--endpoints', lab.named('s1').grpc];
   await t.rejects(runVerb(...wait), /not healthy/);
-  t.notOk(existsSync(notice), 'it listens, and has no peers');
+  t.same(notices, [], 'it listens, and has no peers');
   lab.start('s2');
-  await until('READY', () => existsSync(notice));
+  await until('READY', () => notices.includes('READY=1'));
   t.ok(await passes('s1', '/readyz'));
 });

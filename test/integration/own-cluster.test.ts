@@ -37,7 +37,7 @@ t.test('a server of another cluster gets the address and the name of a lost serv
   t.ok(await ours.clientOf('s3').get('ours'));
   t.equal(await theirs.clientOf('s1').get('ours'), undefined);
 
-  await ours.addServer('s4', { group: ['--join', `${address},${ours.peer('s2')}`] });
+  await ours.addServer('s4', { group: ['--cluster', `s1=${address},s2=${ours.peer('s2')}`] });
   ours.start('s4');
   await ours.logs('s4', /the named servers belong to different clusters/);
   t.same(Object.keys((await theirs.clientOf('s1').status()).members), ['s1'], 'it joins neither');
@@ -46,13 +46,13 @@ t.test('a server of another cluster gets the address and the name of a lost serv
 t.test('a replica starts from what it has stored', async (t) => {
   const lab = await Lab.found();
   t.teardown(() => lab.stop());
-  await lab.addServer('r1', { group: ['--join', lab.peer('s1'), '--spare'] });
+  await lab.addServer('r1', { group: ['--cluster', `s1=${lab.peer('s1')}`, '--spare'] });
   lab.start('r1');
   await lab.clientOf('s2').put('key', 'value');
   await lab.ready('r1');
   for (const id of ['s1', 'r1']) await lab.kill(id);
   lab.start('r1');
-  await t.resolves(lab.ready('r1'), 'the server of its --join is gone');
+  await t.resolves(lab.ready('r1'), 'the server of its list is gone');
 
   for (const id of ['r1', 's2', 's3']) await lab.kill(id);
   lab.start('r1');

@@ -152,6 +152,7 @@ const ofCluster: Readonly<Record<string, Rule>> = {
   clusterStatus: ['none', {}],
   addMember: ['root', {}],
   removeMember: ['root', { id: 'nobody' }],
+  readmitMember: ['root', { id: 'nobody' }],
   drainMember: ['root', { id: 'nobody' }],
   reorderChain: ['root', { ids: ['nobody'] }],
   recoverChain: ['root', { id: 'nobody' }],

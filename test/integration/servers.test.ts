@@ -7,7 +7,7 @@ import { runVerb } from '../../tools/lab/processes/restored.js';
 import { startLoad } from '../support/all-right.js';
 import { planLab } from '../support/labs.js';
 
-/* A cluster with the older flags grows, loses a leader and a disk, while clients read and write at all servers. */
+/* A cluster with etcd's flags grows, loses a leader and a disk, while clients read and write at all servers. */
 
 const lab = await planLab(t, {
   ids: ['server-1', 'server-2', 'server-3'],
@@ -65,7 +65,6 @@ t.test('a server that lost its disk takes its place again', async (t) => {
   await lab.kill('server-2');
   await lab.serving(lab.ids.filter((id) => id !== 'server-2'));
   await lab.wipe('server-2');
-  lab.replaces('server-2');
   lab.start('server-2');
   await lab.serving(lab.ids);
   await t.resolves(

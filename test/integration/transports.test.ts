@@ -108,7 +108,7 @@ const server = await startServer(
     peers: { listen: peer, advertise: peer },
     coordinator: {
       dataDir,
-      initialCluster: new Map([['s1', peer]]),
+      cluster: { servers: new Map([['s1', peer]]), mayFound: true, isPrivate: true },
       snapshotEntries: 1_000,
       keptEntries: 100,
     },

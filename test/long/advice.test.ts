@@ -356,7 +356,6 @@ t.test('one disk is full', { skip: !mayMount && 'needs user namespaces', timeout
   await lab.kill('server-3');
   const mount = 'mkdir "$0" && mount -t tmpfs -o size=100m disk "$0" && exec "$@"';
   server.argv = ['unshare', '-Urm', 'sh', '-c', mount, server.dataDir, ...server.argv];
-  lab.replaces('server-3');
   await operator.startEmpty('server-3');
   await lab.serving(['server-1', 'server-2', 'server-3']);
   const filler = `/proc/${server.pid}/root${server.dataDir}/filler`;

@@ -1,23 +1,13 @@
 import t from 'tap';
-import { KeychainError } from '../../src/base/errors.js';
 import { metaKey } from '../../src/log/engine/keys.js';
 import { isVoter } from '../../src/raft/group.js';
-import { removeServer } from '../../src/rpc/retry/remove-server.js';
 import type { Machine } from '../../tools/lab/sim/machine.js';
 import { Script } from '../../tools/lab/sim/script.js';
 
 /* Flags × data directory × cluster: what has become of a simulated server some seconds after its start. s3 was a member before. */
 
-const list = new Map(['s1', 's2', 's3'].map((id) => [id, `${id}:1`]));
-const join = ['s1:1', 's2:1'];
-
 /** The columns. */
-const origins = {
-  '--cluster': { cluster: list },
-  '--initial-cluster': { initialCluster: list },
-  '--join': { join },
-  '--join --replace s3': { join, replace: 's3' },
-};
+const spellings = { '--cluster': false, '--initial-cluster': true };
 
 /** Each returns the machine to start. */
 const directories = {
@@ -43,37 +33,34 @@ const directories = {
 const clusters = {
   runs: async () => undefined,
   'has removed s3': (world) =>
-    world.done('s3 is removed', removeServer(world.operator(), 's3', 3_000)),
+    world.done('s3 is removed', world.operator().removeServer('s3', 3_000)),
   'has only s1': async (world) => world.crash({ id: 's2' }, false),
 } satisfies Record<string, (world: Script) => Promise<unknown>>;
 
 type Row = readonly [keyof typeof clusters, keyof typeof directories, string];
 
-/** A name: the server votes under it. A reason: the process has exited with it. */
+/** A name: the server votes under it. It is the same for every spelling. */
 const rows: readonly Row[] = [
-  ['runs', 'intact', 's3 | s3 | s3 | s3'],
-  ['runs', 'empty', 's3-2 | MEMBER_EXISTS | MEMBER_EXISTS | s3-2'],
-  ['runs', 'without its vote', 's3-2 | MEMBER_EXISTS | MEMBER_EXISTS | s3-2'],
-  ['runs', 'with a damaged vote', 's3-2 | s3-2 | s3-2 | s3-3'],
-  ['runs', 'of the new server s4', 's4 | BAD_REQUEST | s4 | s4'],
-  ['has removed s3', 'intact', 's3-2 | MEMBER_REMOVED | MEMBER_REMOVED | MEMBER_REMOVED'],
-  ['has removed s3', 'empty', 's3-2 | MEMBER_EXISTS | s3-2 | s3-2'],
-  ['has removed s3', 'without its vote', 's3-2 | MEMBER_EXISTS | no vote | s3-2'],
-  ['has removed s3', 'with a damaged vote', 's3-2 | waits | waits | waits'],
-  ['has removed s3', 'of the new server s4', 's4 | BAD_REQUEST | s4 | s4'],
-  ['has only s1', 'intact', 's3 | s3 | s3 | s3'],
-  ['has only s1', 'empty', 'waits | MEMBER_EXISTS | waits | waits'],
-  ['has only s1', 'without its vote', 'no vote | MEMBER_EXISTS | MEMBER_EXISTS | waits'],
-  ['has only s1', 'with a damaged vote', 'waits | waits | waits | waits'],
-  ['has only s1', 'of the new server s4', 'waits | BAD_REQUEST | waits | waits'],
+  ['runs', 'intact', 's3'],
+  ['runs', 'empty', 's3-2'],
+  ['runs', 'without its vote', 's3-2'],
+  ['runs', 'with a damaged vote', 's3-2'],
+  ['runs', 'of the new server s4', 's4'],
+  ['has removed s3', 'intact', 'waits'],
+  ['has removed s3', 'empty', 'waits'],
+  ['has removed s3', 'without its vote', 'waits'],
+  ['has removed s3', 'with a damaged vote', 'waits'],
+  ['has removed s3', 'of the new server s4', 's4'],
+  ['has only s1', 'intact', 's3'],
+  ['has only s1', 'empty', 'waits'],
+  ['has only s1', 'without its vote', 'no vote'],
+  ['has only s1', 'with a damaged vote', 'waits'],
+  ['has only s1', 'of the new server s4', 'waits'],
 ];
 
-async function outcomeOf(
-  [cluster, directory]: Row,
-  origin: NonNullable<Machine['flags']['origin']>,
-): Promise<string> {
+async function outcomeOf([cluster, directory]: Row, hasEtcdFlags: boolean): Promise<string> {
   const world = new Script(1, {
-    isListed: 'cluster' in origin,
+    hasEtcdFlags,
     clients: 1,
     watchers: 0,
     leaseHolders: 0,
@@ -84,14 +71,8 @@ async function outcomeOf(
   await world.pass(2_000);
   await clusters[cluster](world);
   const machine = directories[directory](world);
-  machine.flags = { origin };
   world.start(machine);
-  try {
-    await world.pass(8_000);
-  } catch (error) {
-    if (error instanceof KeychainError) return error.reason;
-    throw error;
-  }
+  await world.pass(8_000);
   const { raft, node } = machine;
   if (raft?.status.leader !== undefined && isVoter(raft.status.group, raft.id)) return raft.id;
   return node === undefined ? 'waits' : 'no vote';
@@ -100,8 +81,7 @@ async function outcomeOf(
 t.setTimeout(300_000);
 for (const row of rows) {
   t.test(`the cluster ${row[0]}, and the directory is ${row[1]}`, async (t) => {
-    const outcomes: string[] = [];
-    for (const origin of Object.values(origins)) outcomes.push(await outcomeOf(row, origin));
-    t.equal(outcomes.join(' | '), row[2], Object.keys(origins).join(' | '));
+    for (const [spelling, hasEtcdFlags] of Object.entries(spellings))
+      t.equal(await outcomeOf(row, hasEtcdFlags), row[2], spelling);
   });
 }

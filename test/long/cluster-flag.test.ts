@@ -132,7 +132,7 @@ t.test('a list that cannot work is a usage error', async (t) => {
   for (const [flags, stderr] of [
     [[`--cluster=s1=${own},s2=${own}`], /twice: each server needs an address of its own/],
     [['--cluster=s1=127.0.0.1:0'], /nobody can dial s1/],
-    [[`--cluster=s1=${own}`, `--join=${own}`], /--cluster stands in place of/],
+    [[`--cluster=s1=${own}`, `--initial-cluster=s1=${own}`], /leave one of them out/],
   ] as const) {
     const args = [...lab.named('s1').argv.slice(1), ...flags];
     await t.rejects(promisify(execFile)(process.execPath, args), { code: 2, stderr });

@@ -73,6 +73,7 @@ export const groups: Readonly<Record<string, readonly string[]>> = {
     'etcdctl-members',
     'flags-beside-etcd',
     'import',
+    'kubeadm',
     'patroni',
   ],
   move: ['move', 'move-at-random', 'copy-bad-days', 'move-kubernetes', 'move-patroni'],

@@ -66,23 +66,26 @@ t.test('a server that the others cannot reach is not admitted', async (t) => {
   await lab.wipe('s4');
 });
 
-t.test('with --join, a server joins again under the id of one that was removed', async (t) => {
-  const flags = ['--join', lab.peer('s2')];
-  await lab.addServer('s4', { group: flags });
-  lab.start('s4');
-  await lab.ready('s4');
-  await until('s4 is removed', () => run('member', 'remove', 's4', '--yes', ...endpoint('s2')));
-  await lab.kill('s4').catch(() => undefined);
-  await rm(lab.named('s4').dataDir, { recursive: true });
-  await lab.addServer('s4', { group: flags });
-  lab.start('s4');
-  await t.resolves(lab.serving(['s1', 's2', 's3', 's4']));
+t.test(
+  'after `member add`, a server joins again under the id of one that was removed',
+  async (t) => {
+    const add = () => run('member', 'add', 's4', lab.peer('s4'), ...endpoint('s2'));
+    await lab.addServer('s4');
+    await add();
+    lab.start('s4');
+    await lab.ready('s4');
+    await until('s4 is removed', () => run('member', 'remove', 's4', '--yes', ...endpoint('s2')));
+    await lab.kill('s4').catch(() => undefined);
+    await rm(lab.named('s4').dataDir, { recursive: true });
+    lab.start('s4');
+    await lab.logs('s4', /was removed from the cluster/);
+    await add();
+    await t.resolves(lab.serving(['s1', 's2', 's3', 's4']));
 
-  await until('its node is removed', () => client.removeMember('s4'));
-  await lab.status('s2', ({ problems }) =>
-    problems.some(({ kind, id }) => kind === 'node-missing' && id === 's4'),
-  );
-});
+    await until('s4 is removed again', () => client.removeMember('s4'));
+    t.notMatch(Object.keys((await client.status()).members).join(), /s4/, 'with its vote');
+  },
+);
 
 t.test('one wrong clock refuses no login, and status names it', async (t) => {
   const { problems } = await lab.status('s2', ({ problems }) =>

@@ -8,7 +8,6 @@ import t from 'tap';
 import type { StatusReport } from '../../src/api/status/report.js';
 import { connect } from '../../src/client/client.js';
 import { MemberState } from '../../src/gen/keychaindb/v1/coordinator.js';
-import { freeAddresses } from '../../src/net/socket/free-ports.js';
 import { until } from '../../tools/lab/base/until.js';
 import { Lab, main, servingIds } from '../../tools/lab/processes/cluster.js';
 import { refusal } from '../support/refusal.js';
@@ -19,13 +18,14 @@ const lab = await Lab.start({ servers: 3 });
 t.teardown(() => lab.stop());
 const members = lab.processes.map(({ id }) => id);
 const first = lab.processes.map(({ peer }) => peer).join();
+const list = lab.processes.map(({ id, peer }) => `${id}=${peer}`).join();
 const { grpc: endpoint } = lab.named('server-1');
 const client = lab.client({ endpoints: [endpoint], timeoutMs: 10_000 });
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
 const run = (...words: string[]) => promisify(execFile)(process.execPath, [main, ...words]);
 
 async function start(id: string, ...flags: string[]): Promise<void> {
-  await lab.addServer(id, { group: ['--join', first], flags });
+  await lab.addServer(id, { group: ['--cluster', list], flags });
   lab.start(id);
 }
 
@@ -53,13 +53,7 @@ async function healthy(): Promise<StatusReport> {
 
 t.test('--spare needs a cluster to join, and --zone a short name', async (t) => {
   const place = ['--id', 'x', '--listen', '127.0.0.1:0', '--data-dir', join(lab.dir, 'x')];
-  const founder = ['--peer-listen', '127.0.0.1:0', '--initial-cluster', 'x=127.0.0.1:0'];
   const node = ['node', ...place, '--coordinators', first];
-  await t.rejects(run('server', ...place, ...founder, '--spare'), /--spare needs --join/);
-  await t.rejects(
-    run('server', ...place, ...founder, '--replace', 'x'),
-    /no other one is named.*--join/,
-  );
   await t.rejects(run(...node, '--spare'), /--spare needs --join/);
   await t.rejects(run(...node, '--zone', 'a b'), /--zone.*printable/);
 });
@@ -154,16 +148,6 @@ t.test('a spare restarts with its command while the coordinators have no leader'
   await healthy();
 });
 
-t.test('a spare is refused as the replacement of a full member', async (t) => {
-  const [peer = ''] = await freeAddresses(1);
-  const place = ['--listen', '127.0.0.1:0', '--peer-listen', peer];
-  const flags = [...place, '--data-dir', join(lab.dir, 'new'), '--join', first];
-  await t.rejects(
-    run('server', '--id', 'spare-2', ...flags, '--replace', 'server-3'),
-    /is a spare.*new --id/,
-  );
-});
-
 t.test('a spare is removed like any server', async (t) => {
   await run('member', 'remove', 'spare-2', '--endpoints', endpoint);
   await lab.kill('spare-2');
@@ -178,6 +162,7 @@ t.test('a spare is removed like any server', async (t) => {
     existsSync(join(lab.dir, 'spare-2', 'coordinator')),
     'and takes no vote when it runs again',
   );
+  await lab.logs('spare-2', /was removed from the cluster/);
   t.equal((await ask('spare-2', '/readyz?node')).status, 503);
   await lab.kill('spare-2');
   await client.setChainLength(3);

@@ -7,6 +7,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text as textOf } from 'node:stream/consumers';
+import type { PeerCertificate } from 'node:tls';
 import { connect } from 'node:tls';
 import { Client } from '@grpc/grpc-js';
 import t, { type Test } from 'tap';
@@ -22,6 +23,7 @@ import type { Listener } from '../../src/net/http/endpoint.js';
 import { json, type Route } from '../../src/net/http/route.js';
 import { type CertificateFiles, Certificates } from '../../src/net/tls/certificates.js';
 import { credentialsOf } from '../../src/net/tls/grpc-credentials.js';
+import { identityOf } from '../../src/net/tls/peer.js';
 import { SecureConnector } from '../../src/net/tls/secure-connector.js';
 import { Access } from '../../src/rpc/access.js';
 import type { Call } from '../../src/rpc/call.js';
@@ -165,6 +167,26 @@ t.test('servers may share a certificate whose common name they allow', async (t)
   t.match(await dial(await secure(t, { files: shared }), shared), /not allowed/, 'only on request');
   t.match(await stream(allowing.listener.address, connectorOf(shared, true)), /names no process/);
 });
+
+t.test(
+  'without a URI, a certificate is the server of its common name at its address',
+  async (t) => {
+    const [serverAuth, clientAuth] = ['1.3.6.1.5.5.7.3.1', '1.3.6.1.5.5.7.3.2'];
+    let addresses = ['10.0.0.2:2380'];
+    const naming = { addressesOf: (id: string) => (id === 's2' ? addresses : []) };
+    const identity = (CN: string, subjectaltname: string, ...ext_key_usage: string[]) =>
+      identityOf({ subject: { CN }, subjectaltname, ext_key_usage } as PeerCertificate, naming);
+    const [host, s2] = ['IP Address:10.0.0.2', [{ role: 'server', id: 's2' }]];
+    t.same(identity('s2', host, serverAuth, clientAuth).names, s2);
+    t.same(identity('s2', host, clientAuth).names, [], 'a client');
+    t.same(identity('app', host, serverAuth, clientAuth).names, [], 'no member');
+    const moved = identity('s2', 'IP Address:10.0.0.9', serverAuth, clientAuth);
+    t.same(moved.names, [], 'another host');
+    addresses = ['10.0.0.9:2380', 's2:2380'];
+    t.same(moved.names, s2, 'once that is announced');
+    t.same(identity('s2', '', serverAuth, clientAuth).names, [], 'a common name is no host');
+  },
+);
 
 t.test('a process does not compare the host name of its peer, but a client does', async (t) => {
   const certified = await Certified.make(t);

@@ -171,6 +171,7 @@ const callersOf: Readonly<Record<string, string>> = {
   'Coordinator/SnapshotCluster': forOperators,
   'Coordinator/AddMember': forOperators,
   'Coordinator/RemoveMember': forOperators,
+  'Coordinator/ReadmitMember': forOperators,
   'Coordinator/DrainMember': forOperators,
   'Coordinator/ReorderChain': forOperators,
   'Coordinator/RecoverChain': forOperators,
@@ -257,7 +258,7 @@ const named: ReadonlyMap<string, (id: string) => unknown> = new Map([
 
 t.test('the guard of an address for clients sees all that is left to it', async (t) => {
   const guarded = methods.filter(({ path }) => ruleFor(path)?.isForOperators === true);
-  t.equal(guarded.length, 20);
+  t.equal(guarded.length, 21);
   // The guard asks the chain only about unary calls.
   t.same(
     guarded.filter(({ requestStream, responseStream }) => requestStream || responseStream),

@@ -1,6 +1,6 @@
 import t from 'tap';
-import { everyoneIn } from '../../src/model/view.js';
-import { removeServer } from '../../src/rpc/retry/remove-server.js';
+import { recordLevelKnown } from '../../src/base/record-level.js';
+import { everyoneIn, nodesOf } from '../../src/model/view.js';
 import { isComplete } from '../../tools/lab/sim/founding.js';
 import type { Machine } from '../../tools/lab/sim/machine.js';
 import { Script } from '../../tools/lab/sim/script.js';
@@ -89,11 +89,22 @@ t.test('two empty servers wait, and a disk that returns ends the wait', async (t
 
 t.test('three servers become one, and three again', async (t) => {
   const { servers, s1, s2, s3 } = await founded();
-  for (const { id } of [s3, s2]) await done(servers, removeServer(servers.operator(), id, 1_000));
+  for (const { id } of [s3, s2]) await done(servers, servers.operator().removeServer(id, 1_000));
   await servers.pass(5_000);
   t.equal(groupAt(s1), 's1', 'a removed server stays out while it runs');
   servers.crash(s2, true);
   servers.changeDisk(s3);
+  for (const machine of [s2, s3]) servers.start(machine);
+  await waits(servers, s3, /was removed .* `keychaindb member add s3 s3:1`/);
+  await servers.pass(5_000);
+  t.equal(groupAt(s1), 's1', 'and after a restart, with its directory or an empty one');
+  for (const { id, address } of [s2, s3]) {
+    servers.histories.newest.changes.asksToAdd(id);
+    await done(
+      servers,
+      servers.operator().addMember({ id, address, spare: false, expectedEpoch: 0 }, 1_000),
+    );
+  }
   await startAll(servers);
   t.equal(groupAt(s1), 's1,s2-2,s3-2');
 });
@@ -104,7 +115,7 @@ t.test('a server without a vote takes a free one, without a restart', async (t) 
   const leaving = ['s2', 's3', 's4', 's5'].map((id) => servers.add(id));
   await startAll(servers);
   for (const machine of leaving) {
-    await done(servers, removeServer(servers.operator(), machine.id, 1_000));
+    await done(servers, servers.operator().removeServer(machine.id, 1_000));
     servers.crash(machine, true);
   }
   await servers.until('s6 votes', () => isComplete(servers, [s1, s6]), wait);
@@ -124,7 +135,7 @@ t.test('servers take the addresses of each other', async (t) => {
   [s2.address, s3.address] = [s3.address, 'nowhere:1'];
   servers.start(s2);
   await servers.pass(5_000);
-  await done(servers, removeServer(servers.operator(), 's3', 1_000));
+  await done(servers, servers.operator().removeServer('s3', 1_000));
   t.ok(isComplete(servers, [s1, s2]), 'a removal spares the server that has the address now');
 });
 
@@ -138,4 +149,38 @@ t.test('a join that cannot finish blocks no other', async (t) => {
   await done(servers, servers.operator().joinCluster('s4', s5.address, 1_000));
   await startAll(servers, [s1, s2, s3, s5]);
   t.equal(groupAt(s1), 's1,s2,s3,s5');
+});
+
+t.test('the leader finishes a removal whose coordinator has got only to the view', async (t) => {
+  const { servers, s1, s3 } = await founded();
+  servers.crash(s3, true);
+  const operator = s1.role('coordinator').coordinator?.operator;
+  const request = { id: 's3', expectedEpoch: 0, coordinator: 's3' };
+  await done(servers, operator?.removeMember(request, 1_000) ?? Promise.reject());
+  await servers.pass(2_000);
+  t.equal(groupAt(s1), 's1,s2');
+});
+
+t.test('a server gets its vote after its copy, and before its place in the chain', async (t) => {
+  const servers = new Script(1, { servers: { count: 1 } });
+  await servers.begin();
+  const s2 = servers.add();
+  const steps = new Set<string>();
+  servers.checkers.add(() => {
+    const node = nodesOf(servers.ghost.decided).find(({ id }) => id === 's2');
+    if (node?.learner) steps.add('learner');
+    if (s2.node?.state.replica.isCurrent) steps.add('copy');
+    if (groupAt(servers.named('s1')) !== 's1') steps.add('vote');
+    if (servers.ghost.decided?.members.length === 2) steps.add('chain');
+  });
+  await startAll(servers);
+  t.same([...steps], ['learner', 'copy', 'vote', 'chain']);
+});
+
+t.test('the first view of servers lists all founders, at the newest record level', async (t) => {
+  const { servers } = planned();
+  servers.startAll();
+  await servers.until('a view', () => servers.ghost.decided !== undefined, { everyMs: 1 });
+  t.match(servers.ghost.decided, { epoch: 0, ofServers: true, records: recordLevelKnown });
+  t.equal(nodesOf(servers.ghost.decided).length, 3);
 });

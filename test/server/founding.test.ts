@@ -22,7 +22,7 @@ function step(own: Said, s2: Said, s3: Said | string, more: Partial<Survey> = {}
     ['s2', empty('s2', s2)],
     ['s3', typeof s3 === 'string' ? s3 : empty('s3', s3)],
   ]);
-  const usual = { caller: undefined, hasListened: true, isSpare: false };
+  const usual = { caller: undefined, hasListened: true, isSpare: false, mayFound: true };
   return foundingStep({ own: empty('s1', own), list, answers, ...usual, ...more });
 }
 
@@ -48,7 +48,7 @@ t.test('a token is pledged once', async (t) => {
 t.test('a server says why it founds nothing', async (t) => {
   t.match(step({}, {}, 'down'), { why: /s3 at s3:1 does not answer \(down\)/ });
   t.match(step({}, {}, { list: 's3=s3:1' }), { why: /s3 at s3:1 has another list \(s3=s3:1\)/ });
-  t.match(step({}, {}, { list: '' }), { why: /runs without --cluster/ });
+  t.match(step({}, {}, { list: '' }), { why: /s3 at s3:1 has data/ });
   t.match(step({ id: 's4' }, {}, {}), { why: /--cluster does not name it/ });
   t.match(step({}, {}, {}, { isSpare: true }), { why: /--spare founds none/ });
   t.match(step({}, {}, {}, { caller: 's4' }), { why: /s4 belongs to a cluster and calls/ });

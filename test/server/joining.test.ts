@@ -17,7 +17,7 @@ function step(id: string, facts: Partial<ClusterFacts> = {}, own: Partial<Joiner
   const empty = { wantsSpare: false, isRunning: false, coordinator: undefined };
   return joiningStep(
     { id, address: `${id}:1`, list, detectionMs: 700, ...empty, ...own },
-    { group: groupOf(list), view, nodes: [heard('s1')], coordinators: [], ...facts },
+    { group: groupOf(list), view, removed: [], nodes: [heard('s1')], coordinators: [], ...facts },
   );
 }
 
@@ -44,22 +44,32 @@ t.test(
   },
 );
 
-t.test('a new server becomes a member or a replica', async (t) => {
-  t.same(step('s4'), { type: 'addCoordinator', name: 's4' });
-  t.same(step('s4', { view: { ...view, length: 4 } }), { type: 'addNode', isSpare: false });
-  t.same(step('s4', { view: { ...view, length: 3 } }), { type: 'placed', isSpare: true });
+const fourth = (more: Partial<Member>) => ({
+  view: { ...view, others: [{ ...Member.decode(noBytes), id: 's4', address: 's4:1', ...more }] },
+});
+
+t.test('a new server runs its node first, and takes a vote only as a full member', async (t) => {
+  const running = { isRunning: true };
+  t.same(step('s4'), { type: 'placed', isSpare: false });
   t.same(step('s4', {}, { wantsSpare: true }), { type: 'placed', isSpare: true });
-  const group = groupOf(addresses([...ids, 's4', 's5']));
-  t.same(step('s6', { group }), { type: 'placed', isSpare: false });
+  t.match(step('s4', {}, running), { why: /has not added it yet/ });
+  t.match(step('s4', fourth({ spare: true, learner: true }), running), { why: /is a learner/ });
+  t.same(step('s4', fourth({}), running), { type: 'addCoordinator', name: 's4' });
+  const group = groupOf(addresses([...ids, 's5', 's6']));
+  t.same(step('s4', { ...fourth({}), group }, running), { type: 'placed', isSpare: false });
   t.match(step('s4', {}, { address: 's3:1' }), { why: /member remove s3/ });
 });
 
-t.test('a replacement under a new id does not lower the minimum of a short view', async (t) => {
-  const group = groupOf(addresses(['s1', 's2']));
-  const own = { order: { replaces: 's3', hasData: false } };
-  const short = { ...view, minCopies: 2, members: members.slice(0, 1), others: members.slice(1) };
-  t.match(step('s4', { group }, own), { type: 'removeNode', id: 's3' });
-  t.match(step('s4', { group, view: short }, own), { reason: 'MEMBER_BEHIND' });
+t.test('a removed id stays out, unless its address was announced', async (t) => {
+  const removed = [{ id: 's4', address: 's4:1' }];
+  t.same(step('s4', { removed }), { type: 'stayOut' });
+  t.same(step('s4', { removed }, { address: 'new:1', witness: {} }), { type: 'stayOut' });
+  const group = groupOf(addresses([...ids, 's4']));
+  t.match(step('s4', { removed, group }, { coordinator: 's4' }), { why: /still votes/ });
+  const etcdMembers = { members: [{ id: '7', node: '', address: 'new:1', learner: true }] };
+  const announced = { removed, view: { ...view, etcdMembers } };
+  t.same(step('s4', announced), { type: 'stayOut' });
+  t.same(step('s4', announced, { address: 'new:1' }), { type: 'placed', isSpare: false });
 });
 
 const asWitness = { witness: { zone: 'c' } };
@@ -96,29 +106,20 @@ t.test('a witness and a server never take the place of each other', async (t) =>
   t.match(step('x', facts, asWitness), { why: /at most one witness, and this one has w/ });
   t.match(step('s3', {}, asWitness), { why: /s3 is a server with data/ });
   t.match(step('w', facts), { why: /w is the witness/ });
-  t.match(step('s4', facts, { order: { replaces: 'w', hasData: false } }), { why: /w is the wit/ });
   t.match(step('s4', facts, { address: 'w:1' }), { why: /w:1 is the address of w/ });
 });
 
 t.test('one vote is kept for a listed witness', async (t) => {
-  const vote = { type: 'addCoordinator', name: 's5' };
-  t.same(step('s5', { group: votes('s4') }), vote);
-  t.same(step('s5', { view: withWitness, group: votes('s4') }), { type: 'placed', isSpare: false });
-  t.same(step('s5', { view: withWitness, group: votes('w-2') }), vote);
+  const vote = { type: 'addCoordinator', name: 's4' };
+  const witnessed = { ...fourth({}).view, witness: withWitness.witness };
+  t.same(step('s4', { ...fourth({}), group: votes('s5') }), vote);
+  t.same(step('s4', { view: witnessed, group: votes('s5') }), { type: 'placed', isSpare: false });
+  t.same(step('s4', { view: witnessed, group: votes('w-2') }), vote);
 });
 
 t.test('a surplus member gets a vote, and a replica none', async (t) => {
-  const s4 = { ...Member.decode(noBytes), id: 's4', address: 's4:1', spare: true };
-  const viewWith = (other: Member) => ({ view: { ...view, length: 3, others: [other] } });
-  const [replica, surplus] = [viewWith(s4), viewWith({ ...s4, surplus: true })];
-  const promoted = viewWith({ ...s4, spare: false });
   const vote = { type: 'addCoordinator', name: 's4' };
-  for (const order of [{}, { order: { replaces: undefined, hasData: true } }]) {
-    t.same(step('s4', replica, order), { type: 'placed', isSpare: true });
-    t.same(step('s4', surplus, order), vote);
-    t.same(step('s4', promoted, { ...order, wantsSpare: true }), vote, 'in spite of --spare');
-  }
-  t.same(step('s4', surplus, { order: { replaces: 's4', hasData: false } }), vote);
-  const renamed = { order: { replaces: 's4', hasData: false } };
-  t.same(step('s5', surplus, renamed), { type: 'removeNode', id: 's4', isSpare: false });
+  t.same(step('s4', fourth({ spare: true })), { type: 'placed', isSpare: true });
+  t.same(step('s4', fourth({ spare: true, surplus: true })), vote);
+  t.same(step('s4', fourth({}), { wantsSpare: true }), vote, 'in spite of --spare');
 });

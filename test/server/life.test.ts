@@ -11,7 +11,7 @@ import {
 
 type Plain = Exclude<Phase['type'], 'moving' | 'noVote' | 'restarting'>;
 
-/** The phase, the input, the next phase, and the effects. The server has --cluster, and is served, unless the last field differs. */
+/** The phase, the input, the next phase, and the effects. The process is a server, and is served, unless the last field differs. */
 type Row = readonly [
   Plain | Phase,
   LifeInput,
@@ -44,10 +44,10 @@ const needs = (restart: Restart): LifeInput => ({ type: 'RestartNeeded', restart
 const restarting = (restart: Restart): Phase => ({ type: 'restarting', restart });
 const inspected = (found: Partial<Inspection>): LifeInput => ({
   type: 'Inspected',
-  ...{ isRestored: false, isVoteDamaged: false, isEmpty: false, ...found },
+  ...{ isRestored: false, isVoteDamaged: false, isRemoved: false, isEmpty: false, ...found },
 });
 const successor = { view: undefined, addresses: ['s1:1'], group: undefined };
-const [ordered, unserved] = [{ isAutomatic: false }, { isServed: false }];
+const [separate, unserved] = [{ isServer: false }, { isServed: false }];
 const noVote = { type: 'noVote', deadline: now } as const;
 const [blocked, closed] = [{ type: 'Blocked' }, { type: 'Closed' }] as const;
 const signalled = { type: 'Signalled', leaves: true } as const;
@@ -73,14 +73,16 @@ table('the data directory decides how a life begins', [
   ['inspecting', inspected({ isRestored: true }), 'restored', job('compareBackups')],
   ['inspecting', inspected({ isVoteDamaged: true, isEmpty: true }), 'noVote', job('replaceVote')],
   ['inspecting', inspected({ isEmpty: true }), 'empty', job('foundOrJoin')],
-  ['inspecting', inspected({ isEmpty: true }), 'opening', job('openRoles'), ordered],
+  ['inspecting', inspected({ isEmpty: true }), 'opening', job('openRoles'), separate],
   ['inspecting', inspected({}), 'opening', job('openRoles')],
   [noVote, { type: 'VoteReplaced', isEmpty: true }, 'empty', job('foundOrJoin')],
   [noVote, { type: 'VoteReplaced', isEmpty: false }, 'opening', job('openRoles')],
-  ['empty', { type: 'BackupRestored' }, 'inspecting', job('inspect')],
-  ['opening', { type: 'JoinOrdered' }, 'ordered', job('joinAsOrdered'), ordered],
+  ['empty', { type: 'BackupRestored' }, 'inspecting', job('inspect'), unserved],
+  ['inspecting', inspected({ isRemoved: true }), 'removed', job('awaitReturn')],
+  ['removed', { type: 'Admitted' }, 'inspecting', job('inspect'), unserved],
+  ['removed', { type: 'Admitted' }, 'inspecting', job('end', { how: 'restart' })],
   ['opening', { type: 'Listening' }, 'joining', job('completeMembership')],
-  ['opening', { type: 'Listening' }, 'running', [], ordered],
+  ['opening', { type: 'Listening' }, 'running', [], separate],
   ['joining', { type: 'Placed', hasVote: true }, 'running', job('awaitRemoval')],
   ['joining', { type: 'Placed', hasVote: false }, 'voteless', job('takeFreeVote')],
 ]);
@@ -110,9 +112,8 @@ table('a restart waits until clients are served, and the first one counts', [
   [restarting(rolledBack), { type: 'Listening' }, 'restarting', [], unserved],
   [restarting(rolledBack), { type: 'Served' }, 'restarting', closes(rolledBack, false), unserved],
   [restarting(rolledBack), needs(voteAdded), 'restarting', []],
-  [restarting(rolledBack), { type: 'TimerFired' }, 'restarting', []],
   [restarting(voteAdded), closed, 'inspecting', job('end', { how: 'restart' })],
-  [restarting({ type: 'removed' }), closed, 'removed', job('stayOut')],
+  [restarting({ type: 'removed' }), closed, 'removed', job('awaitReturn')],
 ]);
 
 table('a signal closes everything once, and no restart follows', [
@@ -152,14 +153,7 @@ t.test('a change of phase is an event', async (t) => {
       to: 'removed',
       why: 'its roles are closed after its removal',
     },
-    { type: 'RemovedFromCluster' },
   ]);
-});
-
-t.test('a signal does not hide a removal', async (t) => {
-  const state = stateIn(restarting({ type: 'removed' }));
-  const { events } = lifeStep(state, { type: 'Signalled', leaves: true }, now);
-  t.same(events.at(-1), { type: 'RemovedFromCluster' });
 });
 
 t.test('an input without a transition fails an assertion', async (t) => {
@@ -169,8 +163,7 @@ t.test('an input without a transition fails an assertion', async (t) => {
     ['running', needs(voteAdded)],
     ['running', blocked],
     ['running', closed],
-    ['voteless', needs({ type: 'removed' })],
-    ['removed', { type: 'Admitted' }],
+    ['empty', needs({ type: 'removed' })],
   ];
   for (const [phase, input] of wrong)
     t.throws(() => lifeStep(stateIn(phase), input, now), /an input has a transition/, phase);

@@ -11,7 +11,7 @@ import { seed as first } from '../support/seed.js';
 interface Layout {
   readonly voters: number;
   readonly replicas: number;
-  readonly isListed: boolean;
+  readonly hasEtcdFlags?: boolean;
   /** Of the chain. Replicas fill it. */
   readonly length?: number;
 }
@@ -19,12 +19,12 @@ interface Layout {
 function simulated(
   title: string,
   seed: number,
-  { voters, replicas, isListed, length = 0 }: Layout,
+  { voters, replicas, hasEtcdFlags = false, length = 0 }: Layout,
   run: (world: Script, quorum: LostQuorum, t: Test) => Promise<void>,
 ): void {
   t.test(`${title} (seed ${seed})`, { timeout: 300_000 }, async (t) => {
     const spares = { count: replicas, length, zones: [] };
-    const world = new Script(seed, { servers: { count: voters }, spares, isListed });
+    const world = new Script(seed, { servers: { count: voters }, spares, hasEtcdFlags });
     await t.resolves(world.begin().then(() => run(world, new LostQuorum(world, world.clients), t)));
     if (!t.passing()) t.comment(world.lines.slice(-60).join('\n'));
   });
@@ -35,7 +35,7 @@ t.setTimeout(0);
 simulated(
   'the servers return with --initial-cluster, after each of two losses',
   1,
-  { voters: 3, replicas: 1, isListed: false },
+  { voters: 3, replicas: 1, hasEtcdFlags: true },
   async (world, quorum) => {
     await quorum.strike();
     await quorum.strike();
@@ -46,7 +46,7 @@ simulated(
 simulated(
   'a quorum stays in its cluster if a server that was only cut off is recovered',
   2,
-  { voters: 5, replicas: 0, isListed: true },
+  { voters: 5, replicas: 0 },
   async (world, quorum, t) => {
     const [s1, s2] = [world.named('s1'), world.named('s2')];
     const { clusterId } = s1;
@@ -71,7 +71,7 @@ simulated(
 simulated(
   'a plan is refused when a lost server has returned',
   3,
-  { voters: 3, replicas: 0, isListed: true },
+  { voters: 3, replicas: 0 },
   async (world, quorum, t) => {
     const [s1, s2] = [world.named('s1'), world.named('s2')];
     for (const lost of world.machines.slice(1)) world.crash(lost, false);
@@ -88,7 +88,7 @@ simulated(
 simulated(
   'a learner whose leader has lost its power blocks no recovery, and follows it',
   4,
-  { voters: 3, replicas: 1, isListed: true },
+  { voters: 3, replicas: 1 },
   async (world, quorum) => {
     const [lost, learner] = [world.machines.slice(0, 2), world.named('s3')];
     await world.clients.disconnect();
@@ -104,7 +104,7 @@ simulated(
 simulated(
   'a member of the chain without a vote follows a recovery',
   5,
-  { voters: 1, replicas: 2, isListed: true, length: 3 },
+  { voters: 1, replicas: 2, length: 3 },
   async (world, quorum, t) => {
     const survivors = world.machines.slice(1);
     await world.until('the replicas are members', () => survivors.every(serves));
@@ -159,7 +159,7 @@ for (let count = 0; count < Number(process.env['KEYCHAINDB_SEEDS'] ?? 2); count 
   const random = new SeededRandom(first + count);
   const voters = random.pick([1, 3, 3, 3, 5]);
   const replicas = voters === 1 ? 1 : random.int(2);
-  const layout = { voters, replicas, isListed: voters === 1 || random.chance(0.6) };
+  const layout = { voters, replicas, hasEtcdFlags: voters > 1 && random.chance(0.4) };
   simulated('a quorum is lost', first + count, layout, async (world, quorum, t) => {
     await quorum.strike();
     await world.finish();

@@ -13,7 +13,7 @@ const id = 'server-1';
 export async function serverIn(dataDir: string): Promise<LabProcess> {
   const [grpc = '', peer = ''] = await freeAddresses(2);
   const place = ['--id', id, '--data-dir', dataDir, '--listen', grpc, '--peer-listen', peer];
-  const argv = [process.execPath, main, 'server', ...place, '--initial-cluster', `${id}=${peer}`];
+  const argv = [process.execPath, main, 'server', ...place];
   return { role: 'server', id, grpc, http: grpc, peer, dataDir, argv, pid: 0 };
 }
 

@@ -6,13 +6,15 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { Test } from 'tap';
 import type { connect, KeychainClient } from '../../src/client/client.js';
-import { type Lab, main } from '../../tools/lab/processes/cluster.js';
+import { type Lab, main, type ServersOptions } from '../../tools/lab/processes/cluster.js';
 import { planLab } from './labs.js';
 import { previousBuild, previousMain } from './release-builds.js';
 
 /** The logs are so short that they soon lose their beginning. */
 const flags = ['--detection-ms', '3000', '--election-ms', '1000', '--log-entries-max', '40'];
 export const timeoutMs = 60_000;
+
+export type OldOptions = Pick<ServersOptions, 'isSecure' | 'founding'>;
 
 export class OldCluster {
   readonly lab: Lab;
@@ -25,8 +27,8 @@ export class OldCluster {
   readonly #connect: typeof connect;
   #writes = 0;
 
-  static async start(t: Test, { isSecure = false } = {}): Promise<OldCluster> {
-    const lab = await planLab(t, { program: previousMain(), flags, isSecure });
+  static async start(t: Test, options: OldOptions = {}): Promise<OldCluster> {
+    const lab = await planLab(t, { program: previousMain(), flags, ...options });
     await lab.launch();
     const old = await import(join(previousBuild(), 'dist/src/client/client.js'));
     const cluster = new OldCluster(lab, old.connect);

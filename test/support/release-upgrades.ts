@@ -5,7 +5,7 @@ import type { Test } from 'tap';
 import { version } from '../../src/base/version.js';
 import { type Lab, main } from '../../tools/lab/processes/cluster.js';
 import { restoreServer, startServer } from './lone-server.js';
-import { OldCluster, valuesOf } from './old-cluster.js';
+import { OldCluster, type OldOptions, valuesOf } from './old-cluster.js';
 import { isInChangelog, previousMain } from './release-builds.js';
 
 type Way = 'stopped and opened' | 'upgraded at rest' | 'upgraded under writes';
@@ -43,11 +43,7 @@ async function restores(t: Test, file: string, expected: Map<string, string>): P
   t.same(found, expected, 'its backup file restores');
 }
 
-export async function keepsEverything(
-  t: Test,
-  way: Way,
-  options?: { isSecure: boolean },
-): Promise<void> {
+export async function keepsEverything(t: Test, way: Way, options?: OldOptions): Promise<void> {
   const cluster = await OldCluster.start(t, options);
   const { lab, expected } = cluster;
   const lease = await cluster.client.leases.grant(3_600);

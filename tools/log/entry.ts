@@ -133,6 +133,8 @@ function coordinatorView(entry: Envelope): EntryView {
       return plainView(entry, kebab(command.$case), { ...settings, ...epochOf(expectedEpoch) });
     }
     case 'addWitness':
+    case 'readmitMember':
+    case 'promoteLearner':
     case 'noteCopy': {
       const { id, ...rest } = command.value;
       return member(entry, kebab(command.$case), id, rest);

@@ -66,6 +66,7 @@ const { metafile } = await build({
   // Native code, a package that starts files of its own as threads, and a large one that few processes load.
   external: [
     'rocksdb',
+    'node-unix-socket',
     'pino',
     '@aws-sdk/client-s3',
     '@smithy/core',

@@ -34,7 +34,7 @@ async function tryNode(node: string): Promise<string> {
   const dir = mkdtempSync(join(app, 'data-'));
   const [listen = '', peer = ''] = await freeAddresses(2);
   const args = ['server', '--id', 's1', '--data-dir', dir, '--log-level', 'error'];
-  args.push('--listen', listen, '--peer-listen', peer, '--initial-cluster', `s1=${peer}`);
+  args.push('--listen', listen, '--peer-listen', peer);
   const wait = ['wait', '--endpoints', listen, '--timeout', `${patienceMs}ms`];
   run(node, 'node_modules/keychaindb/packaging/check-machine.mjs');
   for (const start of ['1', '2']) {

@@ -1,5 +1,5 @@
 {{- /*
-Jobs that remove the servers for which this revision has no pods. They ask the cluster, because a rollback renders nothing: it runs
+Jobs that remove the servers for which this revision has no pods, and admit again those for which it has. They ask the cluster, because a rollback renders nothing: it runs
 the hooks of the revision that it goes back to. A job runs before the change, and again after it for servers that joined meanwhile.
 
 If the layout changes, the job first lifts the chain's length, and length.yaml sets the new one afterwards. Under a length, new members
@@ -9,14 +9,19 @@ would join as replicas without a vote, and a member in the chain could not be re
 {{- $namespace := .Release.Namespace }}
 {{- $layout := include "keychaindb.layout" . }}
 {{- $isServing := lookup "apps/v1" "StatefulSet" $namespace $name | dig "status" "readyReplicas" 0 }}
+{{- $isGrowing := false }}
+{{- range $set, $count := dict $name .Values.members (print $name "-replica") .Values.readReplicas }}
+  {{- $present := lookup "apps/v1" "StatefulSet" $namespace $set | dig "spec" "replicas" 0 }}
+  {{- $isGrowing = or $isGrowing (gt (int $count) (int $present)) }}
+{{- end }}
 
-{{- /* The hooks of each job. An upgrade that is seen to stop no server and to keep the layout has none, so none can block a correction. */}}
+{{- /* The hooks of each job. An upgrade that is seen to keep its servers and its layout has none, so none can block a correction. */}}
 {{- $jobs := dict "rollback" "pre-rollback,post-rollback" }}
 {{- if not (include "keychaindb.seesCluster" .) }}
   {{- $jobs = dict (print "upgrade-" (include "keychaindb.valuesHash" .)) "pre-upgrade,post-upgrade" }}
 {{- else if include "keychaindb.leaving" . }}
   {{- $jobs = merge $jobs (dict "upgrade" "pre-upgrade" "upgraded" "post-upgrade") }}
-{{- else if ne $layout (lookup "v1" "ConfigMap" $namespace $name | dig "data" "CHAIN_LAYOUT" "") }}
+{{- else if or $isGrowing (ne $layout (lookup "v1" "ConfigMap" $namespace $name | dig "data" "CHAIN_LAYOUT" "")) }}
   {{- $jobs = merge $jobs (dict "upgrade" "pre-upgrade") }}
 {{- end }}
 

@@ -7,7 +7,7 @@ import {
   type StatusResponse,
 } from '../../gen/etcdserverpb/maintenance.js';
 import type { DescribeResponse } from '../../gen/keychaindb/v1/server.js';
-import { etcdMembersOf, headOf, servingOf } from '../../model/view.js';
+import { headOf, nodesOf, servingOf } from '../../model/view.js';
 import type { Definition } from '../../rpc/method.js';
 import { needConfirmedRoot, needRoot, needUser } from './auth.js';
 import {
@@ -118,8 +118,8 @@ async function status(call: EtcdCall, options: ClusterOptions): Promise<StatusRe
     dbSize: Math.max(1, own.storeBytes),
     dbSizeInUse: Math.max(1, own.liveBytes),
     dbSizeQuota: space.quotaBytes,
-    isLearner: etcdMembersOf(call.server.view).some(
-      ({ id, learner }) => learner && id === header.memberId,
+    isLearner: nodesOf(call.server.view).some(
+      ({ id, learner }) => learner && id === options.node?.id,
     ),
     downgradeInfo: { enabled: false, targetVersion: '' },
   };

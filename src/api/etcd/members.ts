@@ -14,16 +14,15 @@ import type {
   EtcdMember,
   View,
 } from '../../gen/keychaindb/v1/coordinator.js';
-import { etcdMembersOf, nodesOf } from '../../model/view.js';
+import { etcdMembersOf, nodesOf, removedIn } from '../../model/view.js';
 import type { ClusterVerbs } from '../../rpc/retry/cluster-verbs.js';
-import { removeServer } from '../../rpc/retry/remove-server.js';
 import { needConfirmedRoot, needUser } from './auth.js';
 import { type EtcdCall, memberIdIn, memberIdOf, type Translation, translation } from './call.js';
 import { type EtcdErrorName, etcdError } from './errors.js';
 import { stalledWaitMs } from './revision.js';
 import type { ServerDirectory } from './servers.js';
 
-/* etcd's member list, and its changes. A server joins by itself, so `MemberAdd` and `MemberUpdate` only announce what it will do. */
+/* etcd's member list, and its changes. `MemberAdd` and `MemberUpdate` announce an address, and the server that starts there does the rest. */
 
 export interface MemberOptions {
   readonly clock: Clock;
@@ -40,6 +39,8 @@ export interface MemberOptions {
 export const waitMs = 500;
 /** Milliseconds that the coordinators may take for a change. */
 export const changeMs = 5_000;
+/** Milliseconds before the client's deadline at which a promotion stops waiting. A success that nobody hears would fail the next try. */
+const answerMs = 300;
 
 export function memberTranslations(options: MemberOptions): readonly Translation[] {
   const { coordinators } = options;
@@ -69,9 +70,8 @@ export function memberTranslations(options: MemberOptions): readonly Translation
       ClusterService.memberUpdate,
       changing((view, request) => update(view, request, options)),
     ),
-    translation(
-      ClusterService.memberPromote,
-      changing((view, { ID }) => promote(view, ID, options)),
+    translation(ClusterService.memberPromote, (call, { ID }) =>
+      changing((view) => promote(call, view, ID, options))(call, ID),
     ),
     translation(ClusterService.memberRemove, async (call, { ID }) => {
       const { header, members } = await changing((view) => remove(view, ID, options))(call, ID);
@@ -127,7 +127,7 @@ async function membersIn(
   const isListed = listed.includes(used) || listed.includes(used.replace('localhost', '127.0.0.1'));
   const extra = isListed || options.isAdvertised ? [] : [used];
   const announced = etcdMembersOf(view);
-  const started = servers.map(({ id, address }) => {
+  const started = servers.map(({ id, address, learner = false }) => {
     const known = announced.find((each) => each.node === id);
     return {
       ID: memberIdIn(view, id),
@@ -135,7 +135,7 @@ async function membersIn(
       peerURLs: [urlOf(known?.address || address, hasPeerTls)],
       clientURLs: [...(id === node?.id ? extra : []), ...directory.urlsOf(id)],
       // A replica is no learner: it serves all calls, and etcd's clients would skip it when they sync their endpoints.
-      isLearner: known?.learner === true,
+      isLearner: learner,
     };
   });
   const unstarted = announced.filter((each) => each.node === '');
@@ -183,27 +183,24 @@ function update(
   return change({ id: ID, node, change: { $case: 'address', value } }, options);
 }
 
-/** Operators go on with the next server after a promotion, so the vote of this one must count by then. */
-async function promote(view: View, id: string, options: MemberOptions): Promise<object> {
+function promote(call: EtcdCall, view: View, id: string, options: MemberOptions): Promise<object> {
   const known = etcdMembersOf(view).find((each) => each.id === id);
   const node = nodesOf(view).find((each) => memberIdIn(view, each.id) === id);
-  if (known?.learner !== true) throw etcdError(known || node ? 'notLearner' : 'memberNotFound');
-  const { coordinators } = await options.coordinators.status(changeMs);
-  if (coordinators.some(({ address, learner }) => learner && address === node?.address))
-    throw etcdError('learnerBehind');
-  return change({ id, node: '', change: { $case: 'promote', value: {} } }, options);
+  if (!known?.learner && !node?.learner)
+    throw etcdError(known || node ? 'notLearner' : 'memberNotFound');
+  const request = { id, node: node?.id ?? '', change: { $case: 'promote', value: {} } } as const;
+  return change(request, options, Math.max(1, (call.leftMs ?? changeMs) - answerMs));
 }
 
+/** As in etcd, a member that is gone is not found. That is said only when its vote is gone, too (S4). */
 async function remove(view: View, target: string, options: MemberOptions): Promise<object> {
   if (etcdMembersOf(view).some(({ id, node }) => id === target && node === ''))
     return change({ id: target, node: '', change: { $case: 'withdraw', value: {} } }, options);
-  const { coordinators } = options;
-  // A removal that was interrupted has left the coordinator.
-  const voters = Object.keys((await coordinators.status(changeMs)).members);
-  const ids = [...nodesOf(view).map(({ id }) => id), ...voters];
-  const id = ids.find((each) => memberIdIn(view, each) === target);
-  if (id === undefined) throw etcdError('memberNotFound');
-  await removeServer(coordinators, id, changeMs);
+  const listed = nodesOf(view).find(({ id }) => memberIdIn(view, id) === target);
+  const removed = removedIn(view).find(({ id, etcdId }) => (etcdId ?? memberIdOf(id)) === target);
+  const id = (listed ?? removed)?.id;
+  if (id !== undefined) await options.coordinators.removeServer(id, changeMs);
+  if (listed === undefined) throw etcdError('memberNotFound');
   return {};
 }
 
@@ -216,8 +213,9 @@ const refusals: Partial<Record<Reason, EtcdErrorName>> = {
 async function change(
   request: ChangeEtcdMemberRequest,
   { coordinators }: MemberOptions,
+  timeoutMs = changeMs,
 ): Promise<object> {
-  await coordinators.changeEtcdMember(request, changeMs).catch((thrown: unknown) => {
+  await coordinators.changeEtcdMember(request, timeoutMs).catch((thrown: unknown) => {
     const name = refusals[KeychainError.from(thrown).reason];
     throw name === undefined ? thrown : etcdError(name);
   });

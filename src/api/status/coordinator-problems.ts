@@ -93,13 +93,12 @@ function groupProblems(situation: Situation): readonly Problem[] {
     ];
   }
   if (coordinators.length > 2) return [];
-  // Without --cluster, a server that joined a full group takes a free vote only when it starts.
   const voteless = situation.participants.flatMap(({ member, isServer, coordinator }) =>
     isServer && coordinator === undefined && !member.spare && holdsPlace(member) ? member.id : [],
   );
   if (voteless.length > 0) {
     const message = `no coordinator runs in ${voteless.join(', ')}, and fewer than three tolerate no failure`;
-    const text = `if this lasts, restart ${voteless.join(', ')}, one at a time: a server takes a free vote when it starts`;
+    const text = `a server takes a free vote by itself: if this lasts, read the log of ${voteless.join(', ')}`;
     return [persistent('coordinators-few', '', message, [step(text)])];
   }
   // Serving spares look like a cluster that tolerates a failure, but they have no vote.

@@ -1,9 +1,10 @@
 import {
+  type Member,
   MemberState,
   type NodeStatus,
   type Slowness,
 } from '../../gen/keychaindb/v1/coordinator.js';
-import { holdsPlace, isFed, isFullMember, isReplica } from '../../model/view.js';
+import { awaitsPromotion, holdsPlace, isFed, isFullMember, isReplica } from '../../model/view.js';
 import { lastServingProblem } from './chain-problems.js';
 import { coordinatorProblem } from './coordinator-problems.js';
 import { linkProblem } from './link-problems.js';
@@ -59,6 +60,7 @@ function nodeProblem(participant: Participant, situation: Situation): Problem | 
     return persistent('disk-low', id, `${low}; ${state}`, steps);
   }
   if (drained) return undefined;
+  if (member.learner && note !== '') return learnerProblem(member, situation);
   if (isReplica(member)) return replicaProblem(participant, situation);
   if (link !== undefined && (!isFed(member) || heard?.replica?.current)) return link;
   if (state === MemberState.WAITING) {
@@ -71,6 +73,18 @@ function nodeProblem(participant: Participant, situation: Situation): Problem | 
     'node-silent',
     id,
     `${id} serves, and the coordinator that answers has not heard it yet`,
+  );
+}
+
+/** A learner that no `MemberPromote` holds back is promoted within a moment. */
+function learnerProblem({ id }: Member, { chain }: Situation): Problem {
+  const message = `${id} is a learner, which has no vote and no place in the chain`;
+  if (!awaitsPromotion(chain.view, id)) return transient('node-waiting', id, message);
+  return transient(
+    'node-waiting',
+    id,
+    message,
+    'promote it with `etcdctl member promote`, or remove it',
   );
 }
 
@@ -126,7 +140,6 @@ function downProblem(participant: Participant, situation: Situation): Problem {
   // A spare has no vote that could be lost with its disk.
   if (hasMajority(situation) && isServer && (!spare || coordinator !== undefined)) {
     steps.push(
-      // A server with the older flags refuses this start, and names the flag that it needs.
       irreversible(`if its disk is lost, start ${id} with an empty --data-dir and its usual flags`),
       irreversible(`if you no longer need ${id}, remove it and stop its service`, removal),
     );
@@ -137,7 +150,12 @@ function downProblem(participant: Participant, situation: Situation): Problem {
     );
   }
   const what = isServer ? 'server' : 'node';
-  return persistent('node-silent', id, `${spare ? 'spare' : what} ${id} is down`, steps);
+  return persistent(
+    'node-silent',
+    id,
+    `${member.learner ? 'learner' : spare ? 'spare' : what} ${id} is down`,
+    steps,
+  );
 }
 
 function servingProblem(heard: NodeStatus, { participants }: Situation): Problem | undefined {

@@ -53,7 +53,7 @@ export class Heartbeats {
     }
   }
 
-  /** `--join` may name spares, which run no coordinator. */
+  /** A list may name spares, which run no coordinator. */
   #follow({ coordinators, view }: CoordinatorPush): void {
     // A new coordinator replays its log, and so names groups whose members may all be retired.
     const { epoch = this.#epoch } = view ?? {};

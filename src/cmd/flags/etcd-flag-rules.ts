@@ -105,7 +105,6 @@ const rules: readonly (readonly [names: RegExp, rule: Rule])[] = [
   [/^listen-client-http-urls$/, (value) => [`--extra-listen=${value}`]],
   [/^listen-peer-urls$/, peerUrl('--peer-listen')],
   [/^initial-advertise-peer-urls$/, peerUrl('--advertise')],
-  [/^initial-cluster-state$/, unless('new', unless('existing', refused('it is new or existing')))],
   [/^auto-compaction-retention$/, retention],
   [
     /^auto-compaction-mode$/,
@@ -192,7 +191,7 @@ const specialValues: Readonly<
   },
   'initial-cluster': (value, flag) => {
     const nameOf = (item: string): string => item.split('=', 1)[0] ?? '';
-    const items = list(value);
+    const items = list(value).filter((item) => nameOf(item) !== '');
     const names = [...new Set(items.map(nameOf))];
     if (names.length === items.length) return undefined;
     const chosen = names.map((name) => reachable(items.filter((item) => nameOf(item) === name)));
@@ -214,7 +213,7 @@ export function ruleFor(name: string): Rule | undefined {
 export function isSharedFlag(name: string): boolean {
   return (
     name in specialValues ||
-    /^(peer-)?((cert|key|trusted-ca)-file|client-cert-auth)$|^(cipher-suites|cors|data-dir|host-whitelist|listen-metrics-urls|peer-cert-allowed-cn|tls-m(in|ax)-version)$/.test(
+    /^(peer-)?((cert|key|trusted-ca)-file|client-cert-auth)$|^(cipher-suites|cors|data-dir|host-whitelist|initial-cluster-state|listen-metrics-urls|peer-cert-allowed-cn|tls-m(in|ax)-version)$/.test(
       name,
     )
   );

@@ -1,8 +1,6 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Command, Option } from 'commander';
-import { addressOf, isWildcard } from '../../base/address.js';
-import { switchIn } from '../../base/typed-values.js';
 import {
   type EtcdSetting,
   isEtcdSwitch,
@@ -17,20 +15,19 @@ import type { ServerFlags } from './role-flags.js';
  * Lets a command line, an environment and a configuration file that were written for etcd start `keychaindb server`.
  *
  * A command line is etcd's if it has a flag that only etcd has, or a flag with one dash, or if nothing places the server by our own
- * flags. Then etcd's defaults apply, and so does its reading of special values. Any other command line is left as it is.
+ * flags. Then etcd's defaults apply, and so does its reading of special values. Any other command line is left as it is. etcd's
+ * variables are read unless our own flags place the server: then they may be meant for an etcd beside it.
  */
 
 /** A string is a word that is no known flag. */
 type Item = string | EtcdSetting;
 
 /** Without any of these flags, from any source, a server needs etcd's defaults. */
-const placingFlags = ['id', 'listen', 'peer-listen', 'cluster', 'join', 'replace'];
+const placingFlags = ['id', 'listen', 'peer-listen', 'cluster'];
 
 export function acceptEtcdFlags(command: Command): void {
   const parseOptions = command.parseOptions.bind(command);
   let ofFile: readonly EtcdSetting[] = [];
-  /** Undefined: the command line is ours. */
-  let given: ReadonlyMap<string, string> | undefined;
   // Without a file, parsing stays synchronous.
   command.parent?.hook('preSubcommand', ({ args }, next) => {
     const file = next === command ? fileIn(command, args.slice(1)) : undefined;
@@ -41,26 +38,25 @@ export function acceptEtcdFlags(command: Command): void {
     });
   });
   command.parseOptions = (words) => {
-    const variables = variablesOf(command);
-    const isAsked = readsVariables(command, words);
+    const variables = variablesOf();
+    const isAsked = !isPlaced(command, itemsOf(command, words));
     if (!isAsked && variables.length > 0) {
       const names = variables.map(({ source }) => source).sort();
-      warn(command, `${names.join(', ')}: etcd's variables are ignored without --etcd-env`);
+      warn(
+        command,
+        `${names.join(', ')}: etcd's variables are ignored beside --id, --listen, --peer-listen or --cluster`,
+      );
     }
     // The last mention of a flag wins. As in etcd, the file wins over the flags.
     const items = [...(isAsked ? variables : []), ...itemsOf(command, words), ...ofFile];
     const settings = items.filter((item) => typeof item !== 'string');
-    given = isOfEtcd(command, settings) ? valuesOf(settings) : undefined;
-    if (given === undefined) return parseOptions(items.map(wordOf));
-    setEtcdDefaults(command, given.get('name') || 'default');
+    if (!isOfEtcd(command, settings)) return parseOptions(items.map(wordOf));
+    setEtcdDefaults(command, valuesOf(settings).get('name') || 'default');
     const last = [...new Map(settings.map((each) => [each.name, each])).values()];
     const others = items.filter((item) => typeof item === 'string');
     return parseOptions([...translate(command, last), ...others]);
   };
-  command.hook('preAction', () => {
-    refuseEtcdData(command);
-    if (given !== undefined) setOrigin(command, given.get('initial-cluster-state') === 'existing');
-  });
+  command.hook('preAction', () => refuseEtcdData(command));
 }
 
 function valuesOf(settings: readonly EtcdSetting[]): ReadonlyMap<string, string> {
@@ -75,19 +71,21 @@ function ownOption(command: Command, name: string): Option | undefined {
   return command.options.find(({ long }) => long === `--${name}`);
 }
 
-function isOfEtcd(command: Command, settings: readonly EtcdSetting[]): boolean {
-  const isPlacedBy = (flag: string): boolean => {
+function isPlaced(command: Command, items: readonly Item[]): boolean {
+  return placingFlags.some((flag) => {
     const option = ownOption(command, flag);
     return (
-      settings.some(({ name }) => name === flag) ||
+      items.some((item) => typeof item !== 'string' && item.name === flag) ||
       command.getOptionValue(option?.attributeName() ?? '') !== undefined ||
       process.env[option?.envVar ?? ''] !== undefined
     );
-  };
-  return (
-    settings.some(({ name, source }) => !ownOption(command, name) || /^-\w/.test(source)) ||
-    !placingFlags.some(isPlacedBy)
-  );
+  });
+}
+
+function isOfEtcd(command: Command, settings: readonly EtcdSetting[]): boolean {
+  const isEtcds = ({ name, source }: EtcdSetting): boolean =>
+    !ownOption(command, name) || name === 'initial-cluster-state' || /^-\w/.test(source);
+  return settings.some(isEtcds) || !isPlaced(command, settings);
 }
 
 /** Go reads one dash like two. */
@@ -113,34 +111,25 @@ function itemsOf(command: Command, words: readonly string[]): readonly Item[] {
 }
 
 function fileIn(command: Command, words: readonly string[]): string | undefined {
-  const variables = readsVariables(command, words) ? variablesOf(command) : [];
-  const items = [...variables, ...itemsOf(command, words)];
+  const typed = itemsOf(command, words);
+  const items = [...(isPlaced(command, typed) ? [] : variablesOf()), ...typed];
   return valuesOf(items.filter((item) => typeof item !== 'string')).get('config-file');
 }
 
-function readsVariables(command: Command, words: readonly string[]): boolean {
-  const typed = words.findLast((word) => /^--?etcd-env(=|$)/.test(word));
-  const text =
-    typed === undefined ? process.env['KEYCHAINDB_ETCD_ENV'] : (typed.split('=')[1] ?? 'true');
-  return switchIn(text ?? '') ?? command.getOptionValue('etcdEnv') === true;
-}
-
 /** Other variables with the same prefix, such as those of a Kubernetes Service named etcd, are not settings. */
-function variablesOf(command: Command): readonly EtcdSetting[] {
+function variablesOf(): readonly EtcdSetting[] {
   return Object.entries(process.env).flatMap(([source, value]): EtcdSetting[] => {
     const name = /^ETCD_(?:EXPERIMENTAL_)?(.+)/
       .exec(source)?.[1]
       ?.toLowerCase()
       .replaceAll('_', '-');
-    return name && value && (ownOption(command, name) ?? ruleFor(name))
-      ? [{ name, source, value }]
-      : [];
+    return name && value && (isSharedFlag(name) || ruleFor(name)) ? [{ name, source, value }] : [];
   });
 }
 
 /** Names all refused flags in one error. */
 function translate(command: Command, settings: readonly EtcdSetting[]): string[] {
-  // Templates leave empty values behind, which etcd reads as unset. Not so for our own flags: without its --join, a server would found.
+  // Templates leave empty values behind, which etcd reads as unset. Not so for our own flags: without its --cluster, a server would found.
   const set = settings.filter(
     ({ name, value }) => value !== '' || (ownOption(command, name) && !isSharedFlag(name)),
   );
@@ -195,25 +184,6 @@ function setEtcdDefaults(command: Command, id: string): void {
     if (command.getOptionValue(name) === undefined)
       command.setOptionValueWithSource(name, value, 'default');
   }
-}
-
-/** By default etcd founds a cluster alone. With the state `existing` it joins the servers of its list, and never founds. */
-function setOrigin(command: Command, isExisting: boolean): void {
-  const flags = command.opts<ServerFlags>();
-  const { id, peerListen } = flags;
-  if ((flags.cluster ?? flags.join) !== undefined) return;
-  let { advertise, initialCluster = new Map([[id, advertise ?? peerListen]]) } = flags;
-  const own = advertise ?? initialCluster.get(id) ?? peerListen;
-  if (initialCluster.size === 1 && initialCluster.has(id) && isWildcard(own)) {
-    // Nobody else dials a lone server.
-    advertise = `localhost:${addressOf(own).port}`;
-    initialCluster = new Map([[id, advertise]]);
-    command.setOptionValue('advertise', advertise);
-  }
-  command.setOptionValue('initialCluster', isExisting ? undefined : initialCluster);
-  if (!isExisting) return;
-  command.setOptionValue('join', [...initialCluster.values()]);
-  command.setOptionValue('advertise', advertise ?? initialCluster.get(id));
 }
 
 /** An empty store in the place of etcd would tell its clients that all their keys were deleted. */

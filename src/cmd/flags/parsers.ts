@@ -117,16 +117,18 @@ export function hostPorts(text: string): readonly string[] {
   return addressList(text).map(hostPort);
 }
 
-/** ID=HOST:PORT,… */
+/** Reads ID=HOST:PORT,…. `etcdctl member add` prints a member that has not started without an id: such an entry is dropped. */
 export function initialCluster(text: string): ReadonlyMap<string, string> {
   const members = new Map<string, string>();
   for (const item of addressList(text)) {
     const mark = item.indexOf('=');
     const id = item.slice(0, mark).trim();
-    if (mark < 1) throw new InvalidArgumentError('ID=HOST:PORT,… is wanted.');
+    if (mark === 0) continue;
+    if (mark < 0) throw new InvalidArgumentError('ID=HOST:PORT,… is wanted.');
     if (members.has(id)) throw new InvalidArgumentError(`${id} is named twice.`);
     members.set(processId(id), hostPort(item.slice(mark + 1)));
   }
+  if (members.size === 0) throw new InvalidArgumentError('ID=HOST:PORT,… is wanted.');
   return members;
 }
 

@@ -38,6 +38,23 @@ const removedFlags: readonly RemovedFlag[] = [
       `leave it out; to begin with no data beside an archive that has some, give ${spell('archive')} an empty path`,
   },
   {
+    name: 'join',
+    commands: ['server'],
+    remedy: (spell) => `list the servers with their ids in ${spell('cluster')}, as ID=HOST:PORT,…`,
+  },
+  {
+    name: 'replace',
+    commands: ['server'],
+    remedy: (spell) =>
+      `leave it out. A server with an empty directory and a ${spell('cluster')} takes its own place again; remove one of another id with \`keychaindb member remove\``,
+  },
+  {
+    name: 'etcd-env',
+    commands: ['server'],
+    remedy: (spell) =>
+      `leave it out. etcd's variables are read unless ${spell('id')}, ${spell('listen')}, ${spell('peer-listen')} or ${spell('cluster')} places the server`,
+  },
+  {
     name: 'http-port',
     commands: ['demo'],
     remedy: (spell) => `use ${spell('grpc-port')}, which answers HTTP, too`,

@@ -326,10 +326,9 @@ export const serverFlags = {
   },
   ...dataDirFlags,
   '--cluster <id=host:port,…>': {
-    help: 'List all servers except replicas, with their peer addresses. The same list creates the cluster, and restarts, adds or replaces a server.',
+    help: 'List all servers except replicas, with their peer addresses. The same list creates the cluster, and restarts, adds or replaces a server. Without a list, an empty server begins alone.',
     parse: initialCluster,
   },
-  '--etcd-env': { help: "Read etcd's ETCD_… variables. A flag overrides its variable." },
   ...under('TLS', tlsFlags),
   ...under('Backup', { ...archiveFlags, ...foundingFlags }),
   ...under('Membership', {
@@ -338,22 +337,16 @@ export const serverFlags = {
       help: 'Only vote, and keep no data. --listen then answers only health checks and metrics. This needs --cluster.',
     },
     '--advertise <host:port>': {
-      help: 'Tell the other servers to connect to this address. The default is the one in --cluster, or else --peer-listen.',
+      help: 'Tell the other servers to connect to this address. The default is the one in --cluster, or else --peer-listen. Without a list, a server keeps its stored address.',
       parse: hostPort,
     },
-  }),
-  ...under('Older flags', {
     '--initial-cluster <id=host:port,…>': {
-      help: 'Without --cluster: list the first servers with their peer addresses, including this one.',
+      help: "This is etcd's name for --cluster.",
       parse: initialCluster,
     },
-    '--join <host:port,…>': {
-      help: 'Without --cluster: join the servers at these peer addresses.',
-      parse: hostPorts,
-    },
-    '--replace <id>': {
-      help: 'Without --cluster: take the place of this server, whose disk is lost.',
-      parse: processId,
+    '--initial-cluster-state <state>': {
+      help: 'With `existing`, an empty server only joins a cluster, and never creates one.',
+      choices: ['new', 'existing'],
     },
   }),
   ...under('Clients', {

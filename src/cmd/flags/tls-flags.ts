@@ -1,7 +1,6 @@
-import { BlockList, isIP } from 'node:net';
 import type { SecureVersion } from 'node:tls';
 import { InvalidArgumentError } from 'commander';
-import { addressOf, socketFileOf } from '../../base/address.js';
+import { addressOf, isLoopback, socketFileOf } from '../../base/address.js';
 import { KeychainError } from '../../base/errors.js';
 import type { CertificateFiles } from '../../net/tls/certificates.js';
 import type { ClientAuth } from '../../rpc/client-auth.js';
@@ -28,6 +27,10 @@ export const tlsFlags = {
   },
   '--peer-cert-allowed-cn <name,…>': {
     help: 'Let a certificate with one of these common names act as any server.',
+    parse: list,
+  },
+  '--operator-cert-allowed-cn <name,…>': {
+    help: "Let a client's certificate with one of these common names act as an operator, at the addresses for clients. The default is kubeadm's kube-etcd-healthcheck-client.",
     parse: list,
   },
   '--peer-client-cert-auth': {
@@ -122,6 +125,7 @@ export function tlsFilesOf(flags: TlsFlags): TlsFiles {
     ca,
     minVersion: flags.tlsMinVersion === undefined ? 'TLSv1.2' : minVersion,
     serverNames: ca === peerTrustedCaFile ? serverNames : undefined,
+    operatorNames: flags.operatorCertAllowedCn ?? ['kube-etcd-healthcheck-client'],
   };
   return {
     clients: cert === undefined ? undefined : clients,
@@ -175,13 +179,4 @@ export function checkOpenAddress(
     const message = `everybody who reaches ${address} (${flag}) may read, change and delete all data: use TLS with --trusted-ca-file (docs/security.md), listen on 127.0.0.1, or accept it with --insecure`;
     throw new KeychainError('BAD_REQUEST', message, { flag });
   }
-}
-
-function isLoopback(host: string): boolean {
-  const family = isIP(host);
-  if (family === 0) return /^(.+\.)?localhost$/i.test(host);
-  const loopback = new BlockList();
-  loopback.addSubnet('127.0.0.0', 8);
-  loopback.addAddress('::1', 'ipv6');
-  return loopback.check(host, family === 6 ? 'ipv6' : 'ipv4');
 }

@@ -7,9 +7,9 @@ const ofServers = ['--archive', '--archive-restore', '--workers', '--advertise-c
 /** V1. A witness may share the configuration file and the environment of the servers, so only typed flags are refused. */
 export function checkWitnessFlags(command: Command): void {
   command.hook('preAction', () => {
-    const { witness, cluster, spare } = command.opts<ServerFlags>();
+    const { witness, cluster, initialCluster, spare } = command.opts<ServerFlags>();
     if (witness !== true) return;
-    if (cluster === undefined)
+    if ((cluster ?? initialCluster) === undefined)
       command.error('error: --witness needs --cluster: list all servers in it, and the witness');
     const typed = command.options.find(
       (option) =>

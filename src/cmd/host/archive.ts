@@ -38,8 +38,8 @@ export function beforeFoundingOf(
   { clock, random, fatal, telemetry }: Host,
 ): CoordinatorConfig['beforeFounding'] {
   const { id, dataDir, advertise: address, archiveRestore, archiveTimeline: timeline } = flags;
-  if (archiveRestore && (config === undefined || flags.cluster === undefined))
-    refuse('--archive-restore needs --archive and --cluster: add them, or run `archive restore`');
+  if (archiveRestore && config === undefined)
+    refuse('--archive-restore needs --archive: add it, or run `archive restore`');
   if (!archiveRestore && timeline !== undefined)
     refuse('--archive-timeline needs --archive-restore: add it, such as --archive-restore latest');
   if (config === undefined) return undefined;

@@ -11,7 +11,9 @@ export function keepEtcdOut(dataDir: string): void {
     'This is a data directory of KeychainDB. This file keeps etcd from starting here, without the data.\n';
   try {
     writeFileSync(join(dataDir, etcdGuardName), text, { flag: 'wx' });
-  } catch {
-    // It exists, or the disk is full. The stores report a disk that can't be written.
+  } catch (error) {
+    // A server must be able to start on a full disk, to free it.
+    if (!['EEXIST', 'ENOSPC', 'EDQUOT'].includes(`${(error as NodeJS.ErrnoException).code}`))
+      throw error;
   }
 }

@@ -59,7 +59,6 @@ export function realHost(options: HostOptions): ProcessHost & { readonly network
   holdOwnFiles(role);
   const telemetry = startTelemetry(options);
   const { log, metrics } = telemetry;
-  const tls = startTls(flags, telemetry);
   const [clock, random] = [systemClock, systemRandom];
   const handshake = new Handshake({
     process: `${role} ${flags.id}`,
@@ -68,6 +67,7 @@ export function realHost(options: HostOptions): ProcessHost & { readonly network
     refused: ({ process, version, message, remedy }) =>
       log.error({ reason: 'VERSION_UNKNOWN', process, version }, `${message}; ${remedy}`),
   });
+  const tls = startTls(flags, telemetry, handshake);
   metrics.gauge(
     'keychaindb_peers_refused',
     'Processes that speak another major version of the protocol: nothing is exchanged with them.',

@@ -2,11 +2,13 @@ import { X509Certificate } from 'node:crypto';
 import { KeychainError } from '../../base/errors.js';
 import type { PortSecurity } from '../../net/secure-port.js';
 import { Certificates } from '../../net/tls/certificates.js';
-import { identityOf } from '../../net/tls/peer.js';
+import { identityOf, isTwoWay, type Naming } from '../../net/tls/peer.js';
 import { SecureConnector } from '../../net/tls/secure-connector.js';
 import { Access } from '../../rpc/access.js';
+import type { Handshake } from '../../rpc/handshake.js';
 import { anyServer, uriOf } from '../../rpc/identity.js';
 import type { ProcessTelemetry } from '../../server/host.js';
+import { type ListFlags, placementOf } from '../flags/cluster-list.js';
 import {
   ciphersOf,
   clientAuthOf,
@@ -28,18 +30,14 @@ export interface ProcessTls {
   readonly connector: SecureConnector | undefined;
 }
 
-/** The flags that name a process, and say whether it has peers. */
-interface OwnPlace {
-  readonly id: string;
-  /** Only a server has it. */
-  readonly peerListen?: string;
-  readonly initialCluster?: ReadonlyMap<string, string>;
-}
+/** The flags that name a process. Only a server, and its workers, have `peerListen`. */
+type OwnPlace = Partial<ListFlags> & Pick<ListFlags, 'id'>;
 
 /** Reads the certificates, and follows their files while the process runs. Throws BAD_REQUEST. */
 export function startTls(
   flags: TlsFlags & OwnPlace,
   { log, audit, metrics }: Pick<ProcessTelemetry, 'log' | 'audit' | 'metrics'>,
+  handshake: Handshake,
 ): ProcessTls {
   const files = tlsFilesOf(flags);
   const { acceptPlain: acceptsPlain = false } = flags;
@@ -47,13 +45,22 @@ export function startTls(
   const ciphers = ciphersOf(flags);
   const forClients = files.clients && new Certificates(files.clients);
   const forProcesses = files.processes && new Certificates(files.processes);
+  const { peerListen } = flags;
+  const place = peerListen === undefined ? undefined : placementOf({ ...flags, peerListen });
+  if (forProcesses && place && hasNoName(forProcesses)) {
+    // An empty server must hear the members of its former cluster, which its list may lack. It has nothing that they could take.
+    const addressesOf = (id: string): readonly string[] | undefined =>
+      handshake.cluster.hex === '' ? undefined : handshake.peers.addressesOf(id);
+    forProcesses.naming = { ...forProcesses.naming, addressesOf };
+  }
   const faultOfPeer = (cert: string | undefined): string | undefined => {
-    const why = whyNoPeer(cert, forProcesses?.serverNames ?? [], flags);
+    const address = place?.peers.isDefault === false ? place.peers.advertise : undefined;
+    const why = whyNoPeer(cert, forProcesses?.naming ?? {}, { ...flags, address });
     return why && `other processes will refuse ${files.processes?.cert}: ${why}`;
   };
   const message = faultOfPeer(forProcesses?.contents.cert);
   if (message !== undefined) {
-    const isAlone = flags.peerListen !== undefined && flags.initialCluster?.size === 1;
+    const isAlone = place?.cluster.servers.size === 1 && flags.cluster === undefined;
     if (!isAlone && !acceptsPlain) throw new KeychainError('BAD_REQUEST', message);
     log.warn({}, message);
   }
@@ -94,34 +101,40 @@ export function startTls(
   };
 }
 
-/** The extended key usages serverAuth and clientAuth. */
-const peerUsages = ['1.3.6.1.5.5.7.3.1', '1.3.6.1.5.5.7.3.2'];
+function hasNoName({ contents: { cert }, naming }: Certificates): boolean {
+  const certificate = cert === undefined ? undefined : new X509Certificate(cert).toLegacyObject();
+  return certificate !== undefined && identityOf(certificate, naming).names.length === 0;
+}
 
-/**
- * Why a certificate cannot open a peer port. kubeadm's cannot: its one CA signs those of peers and of clients, and nothing that it
- * promises tells them apart.
- */
+/** Why a certificate cannot open a peer port. @param own `address`: the peer address of a server, if its flags name it */
 function whyNoPeer(
   cert: string | undefined,
-  serverNames: readonly string[],
-  { id, peerListen }: OwnPlace,
+  naming: Naming,
+  { id, peerListen, address }: OwnPlace & { readonly address: string | undefined },
 ): string | undefined {
   if (cert === undefined) return undefined;
   const certificate = new X509Certificate(cert);
-  const { keyUsage = peerUsages } = certificate;
-  const [name, ...more] = identityOf(certificate.toLegacyObject(), serverNames).names;
+  const addressesOf = naming.addressesOf && (() => (address === undefined ? undefined : [address]));
+  const [name, ...more] = identityOf(certificate.toLegacyObject(), {
+    ...naming,
+    addressesOf,
+  }).names;
   const isServer = peerListen !== undefined;
   const holder = `${isServer ? 'server' : 'ROLE'}/${id}`;
   const remedy = `Make certificates with \`keychaindb certs ${holder}=HOST …\` or your own CA, and give them to --peer-cert-file, --peer-key-file and --peer-trusted-ca-file. Clients can keep theirs`;
   if (name === undefined) {
-    return `it lacks the URI keychaindb://${holder} among its alternative names, which tells a peer from a client, and --peer-cert-allowed-cn does not list its common name. ${remedy}`;
+    const without = addressesOf
+      ? `. Without it, a certificate needs the common name ${id}, the key usages serverAuth and clientAuth, and the host of ${address ?? 'the peer address'}`
+      : '';
+    return `it lacks the URI keychaindb://${holder} among its alternative names, which tells a peer from a client, and --peer-cert-allowed-cn does not list its common name${without}. ${remedy}`;
   }
   if (!isServer) return undefined;
   if (name !== anyServer && more.length === 0 && (name.role !== 'server' || name.id !== id)) {
     return `it is for ${uriOf(name)}, not keychaindb://${holder}. ${remedy}`;
   }
-  const isTwoWay = peerUsages.every((usage) => keyUsage.includes(usage));
-  return isTwoWay ? undefined : `it needs the key usages serverAuth and clientAuth. ${remedy}`;
+  // A certificate that names no usage may have all.
+  if (certificate.keyUsage === undefined || isTwoWay(certificate.keyUsage)) return undefined;
+  return `it needs the key usages serverAuth and clientAuth. ${remedy}`;
 }
 
 /** Uses new certificates as soon as their files are complete. */

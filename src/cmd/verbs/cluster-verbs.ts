@@ -6,7 +6,6 @@ import { targetCopies } from '../../coordinator/registry/min-copies.js';
 import { encodeSnapshot, saveNew } from '../../copy/backup/cluster-snapshot.js';
 import type { CoordinatorStatus, View } from '../../gen/keychaindb/v1/coordinator.js';
 import { nodesOf, servingOf } from '../../model/view.js';
-import { removeServer } from '../../rpc/retry/remove-server.js';
 import { stateName } from '../../telemetry/view-spans.js';
 import type { FlagsOf } from '../flags/command.js';
 import { command, group } from '../flags/command.js';
@@ -28,13 +27,13 @@ const changeFlags = {
   },
 } as const;
 
-export const chain = group('chain', 'Change the chain: its length, order and minimum of copies.', [
-  clientCommand('add', {
-    help: 'Admit a drained server again, or add a separate node.',
-    examples: ['chain add n4 10.0.0.4:7100'],
+function addition(help: string, example: string): ReturnType<typeof clientCommand> {
+  return clientCommand('add', {
+    help,
+    examples: [example],
     args: {
       '<id>': {},
-      '<address>': { help: 'The node listens at this HOST:PORT.', parse: hostPort },
+      '<address>': { help: 'It listens for its peers at this HOST:PORT.', parse: hostPort },
     },
     flags: {
       ...changeFlags,
@@ -51,7 +50,11 @@ export const chain = group('chain', 'Change the chain: its length, order and min
         : 'when it runs';
       sayDone(flags, `${id} was added: it joins the chain ${when}`);
     },
-  }),
+  });
+}
+
+export const chain = group('chain', 'Change the chain: its length, order and minimum of copies.', [
+  addition('Admit a drained server again, or add a separate node.', 'chain add n4 10.0.0.4:7100'),
   clientCommand('drain', {
     help: 'Take a node out of the chain until it is restarted, or added again.',
     examples: ['chain drain s2'],
@@ -160,7 +163,7 @@ export const chain = group('chain', 'Change the chain: its length, order and min
     run: printMembers,
   }),
   clientCommand('remove', {
-    help: 'Remove a node. For a server, use `member remove`.',
+    help: 'Remove a node. A server loses its vote, too, as with `member remove`.',
     heading: 'Separate processes',
     examples: ['chain remove n4'],
     args: { '<id>': {} },
@@ -271,12 +274,16 @@ export const cluster = group('cluster', 'List and change separate coordinators.'
   }),
 ]);
 
-export const member = group('member', 'List and remove servers.', [
+export const member = group('member', 'List, add and remove servers.', [
   clientCommand('list', {
     help: 'Print the servers, head to tail.',
     examples: ['member list'],
     run: printMembers,
   }),
+  addition(
+    'Admit a server that was removed. A new one joins without this.',
+    'member add s4 10.0.0.4:7100',
+  ),
   clientCommand('remove', {
     help: 'Remove servers for good, one by one, unless that costs the majority or the last copy.',
     examples: ['member remove s4 s5'],
@@ -288,7 +295,7 @@ export const member = group('member', 'List and remove servers.', [
           `Once ${id} is removed, the cluster has one server fewer. If ${id} is only down, start it instead.`,
           flags,
         );
-        await ask(client, flags, (verbs) => removeServer(verbs, id, flags.timeout));
+        await ask(client, flags, (verbs) => verbs.removeServer(id, flags.timeout));
         sayDone(flags, `${id} was removed: stop its service, and delete its data directory`);
       }
     },
@@ -345,7 +352,7 @@ function membersTable({ members, others, witness }: View): string {
       m === serving.at(-1) && 'tail',
       serving.slice(1, -1).includes(m) && 'middle',
       m.drained && 'drained',
-      m.spare && 'spare',
+      m.spare && (m.learner ? 'learner' : 'spare'),
       m.surplus && 'surplus',
     ];
     return [m.id, m.address, stateName(m.state), roles.filter(Boolean).join(', ')];

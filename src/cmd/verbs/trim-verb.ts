@@ -1,9 +1,9 @@
 import { isUnanswered, KeychainError } from '../../base/errors.js';
 import { exitCodes } from '../../base/exit-codes.js';
 import { say } from '../../base/terminal-text.js';
+import { removedIn } from '../../model/view.js';
 import { tcpProber } from '../../net/dial/probe.js';
 import type { ClusterVerbs } from '../../rpc/retry/cluster-verbs.js';
-import { removeServer } from '../../rpc/retry/remove-server.js';
 import { command } from '../flags/command.js';
 import { initialCluster } from '../flags/parsers.js';
 import { confirm } from '../terminal/input.js';
@@ -20,7 +20,7 @@ import {
 } from './client-command.js';
 import { waitReasons } from './waiting-servers.js';
 
-/* The Helm chart runs this command around each change that may shrink a StatefulSet. */
+/* The Helm chart runs this command around each change that may resize a StatefulSet. */
 
 const attemptsMax = 5;
 
@@ -34,7 +34,7 @@ type TrimFlags = ClientFlags & {
 };
 
 export const trim = command('trim', {
-  help: 'Remove numbered servers, as of a StatefulSet: db=3 removes db-3, db-4 and so on.',
+  help: 'Resize numbered servers, as of a StatefulSet: db=3 removes db-3, db-4 and so on, and admits db-0 to db-2 if they were removed.',
   examples: ['member trim db=3 db-replica=0'],
   args: { '<sizes...>': { help: 'Each size is NAME=COUNT.' } },
   flags: {
@@ -86,13 +86,23 @@ async function trimCluster(sizes: Sizes, given: TrimFlags): Promise<readonly str
     await removeAll(
       ids ?? [],
       async (id) => {
-        await removeServer(verbs, id, flags.timeout);
+        await verbs.removeServer(id, flags.timeout);
         say(`${id} was removed: stop it, and delete its data directory`);
       },
       () => surplusServers(verbs, sizes, flags.timeout),
     );
+    if (ids !== undefined) await readmit(verbs, sizes, flags.timeout);
     return ids;
   }).finally(() => client.close());
+}
+
+/** A StatefulSet grows with the ids that it has had before. They then join by their own flags. */
+async function readmit(verbs: ClusterVerbs, sizes: Sizes, timeoutMs: number): Promise<void> {
+  for (const { id } of removedIn(await verbs.members(timeoutMs, true))) {
+    if (!sizes.has(numbered(id).name) || isSurplus(id, sizes)) continue;
+    await verbs.readmitMember({ id }, timeoutMs);
+    say(`${id} may join again`);
+  }
 }
 
 /** A silent cluster may be down or behind a firewall. Either way, it would go on counting the votes of stopped servers. */
@@ -154,7 +164,12 @@ function serverOf(coordinator: string): string {
   return coordinator.replace(/-\d+$/, '');
 }
 
-function isSurplus(id: string, sizes: Sizes): boolean {
+function numbered(id: string): { readonly name: string; readonly number: number } {
   const [, name = '', number] = /^(.+)-(\d+)$/.exec(id) ?? [];
-  return Number(number) >= (sizes.get(name) ?? Infinity);
+  return { name, number: Number(number) };
+}
+
+function isSurplus(id: string, sizes: Sizes): boolean {
+  const { name, number } = numbered(id);
+  return number >= (sizes.get(name) ?? Infinity);
 }

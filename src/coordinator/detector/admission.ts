@@ -1,7 +1,14 @@
 import { commandLine, option } from '../../base/shell-command.js';
 import { promiseMs } from '../../base/timing.js';
-import { type Member, MemberState } from '../../gen/keychaindb/v1/coordinator.js';
-import { isEligible, isFed, isShort, mayEnter, mayReinstate } from '../../model/view.js';
+import { type Member, MemberState, ServerVote } from '../../gen/keychaindb/v1/coordinator.js';
+import {
+  awaitsPromotion,
+  isEligible,
+  isFed,
+  isShort,
+  mayEnter,
+  mayReinstate,
+} from '../../model/view.js';
 import type { Facts } from './facts.js';
 import { stayingMembers } from './leavers.js';
 import { hasFailed, isBroken, linksTo } from './links.js';
@@ -19,6 +26,16 @@ type Rule = (node: Member, facts: Facts) => string | false;
 const rules = {
   drained: ({ drained }, { view }) =>
     drained && !isShort(view) && 'drained: it is admitted when it is restarted, or added again',
+  learner: ({ id, learner }, { view }) =>
+    learner === true &&
+    `a learner: it joins when its copy is current${awaitsPromotion(view, id) ? ', and `etcdctl member promote` has run' : ''}`,
+  // A server restarts its roles for a vote. In the chain that would pause the writes of a cluster of two.
+  'no-vote': (node, { view, beatOf }) =>
+    node.isNew === true &&
+    !node.spare &&
+    !isShort(view) &&
+    beatOf(node)?.vote === ServerVote.AWAITED &&
+    'its server takes a vote first',
   'older-program': (node, { state, view }) =>
     !readsRecords(state, node, view) &&
     `its program is older than records of the chain: start ${node.id} with the program of the other nodes`,

@@ -11,12 +11,14 @@ import type {
 } from '../../gen/keychaindb/v1/coordinator.js';
 import type { Decision } from '../../log/loop/loop.js';
 import { isServing, servingOf } from '../../model/view.js';
+import { strayVote } from '../../model/votes.js';
 import type { ProbeAnswer } from '../../rpc/streams/probe.js';
 import { highestIncarnation } from '../registry/registry-state.js';
 import { type Obstacle, obstaclesOf, waitingNodes } from './admission.js';
-import { detect, factsOf, isSteady, newProcess } from './detector.js';
+import { detect, factsOf, isSteady } from './detector.js';
 import type { Facts } from './facts.js';
-import { handOverAgainMs } from './limits.js';
+import { noteServers } from './founders.js';
+import { handOverAgainMs, strayVoteMs } from './limits.js';
 import { hasFailed, linksTo } from './links.js';
 import {
   doubtHolder,
@@ -36,7 +38,6 @@ import {
   levelAnswered,
   type PrepareLevel,
 } from './record-level.js';
-import { awaitsServers, noteServers } from './servers.js';
 import {
   type DetectorState,
   doubtUnheard,
@@ -108,6 +109,7 @@ export type CoordinatorEffect =
   | { readonly type: 'probe'; readonly probed: Probed }
   /** Another coordinator should lead: the one with this id, or any. */
   | { readonly type: 'handOver'; readonly to?: string }
+  | { readonly type: 'removeVote'; readonly id: string }
   | PrepareLevel;
 
 /** The heartbeat stream of a node. */
@@ -139,6 +141,8 @@ export interface CoordinatorState {
   /** At the last tick nothing was urgent (`isSteady`). */
   isSteady: boolean;
   handedOverAt: number;
+  /** A coordinator whose server is entitled to no vote, and since when the leader has seen that. */
+  stray: { readonly id: string; readonly since: number } | undefined;
   /** By id: the first obstacle of each waiting node, when the leader looked last. */
   heldBack: ReadonlyMap<string, Obstacle['kind']>;
 }
@@ -159,6 +163,7 @@ export function startState(
     isAsleep: false,
     isSteady: false,
     handedOverAt: Number.NEGATIVE_INFINITY,
+    stray: undefined,
     heldBack: new Map(),
   };
 }
@@ -292,13 +297,24 @@ function look(turn: Turn): void {
   const first = isNew ? raise() : undefined;
   if (first === undefined && isNew && level.isAsking) return;
   const facts = factsOf(registry, detector, timing, now);
-  const change = awaitsServers(known, detector, timing, now) ? newProcess : detect;
-  const due = first ?? noteServers(known) ?? change(facts) ?? (isNew ? undefined : raise());
+  const due = first ?? noteServers(known, facts) ?? detect(facts) ?? (isNew ? undefined : raise());
   if (due !== undefined && 'type' in due) effects.push(due);
   const command =
     due === undefined || 'type' in due ? noteProgress(registry, detector.progress, now) : due;
   noteObstacles(turn, facts);
+  removeStrayVote(turn);
   propose(turn, command);
+}
+
+/** S4: the coordinator that was asked for a removal changes the group itself. If it has failed to, the leader does. */
+function removeStrayVote({ state, known, now, effects }: Turn): void {
+  const id = strayVote(known.registry.view, known.coordinators)?.id;
+  if (id === undefined || id !== state.stray?.id) {
+    state.stray = id === undefined ? undefined : { id, since: now };
+  } else if (now - state.stray.since >= strayVoteMs) {
+    state.stray = undefined;
+    effects.push({ type: 'removeVote', id });
+  }
 }
 
 function propose({ state, events, effects }: Turn, command: RegistryCommand | undefined): void {

@@ -3,11 +3,25 @@ import {
   type ChangeView,
   type Member,
   MemberState,
+  type NodeHeartbeat,
   type RegistryCommand,
+  ServerVote,
   type View,
 } from '../../gen/keychaindb/v1/coordinator.js';
-import { everyoneIn, fedOf, isServing, isShort, sameName, tailOf } from '../../model/view.js';
+import {
+  awaitsPromotion,
+  everyoneIn,
+  fedOf,
+  isAnnounced,
+  isKeptOut,
+  isServing,
+  isShort,
+  listedIn,
+  sameName,
+  tailOf,
+} from '../../model/view.js';
 import { isChainFull, whyFull } from '../registry/member-name.js';
+import { removedMembers } from '../registry/membership.js';
 import { isSortedByZone } from '../registry/placement.js';
 import { highestIncarnation, type RegistryState } from '../registry/registry-state.js';
 import { nextToJoin, obstaclesOf } from './admission.js';
@@ -32,6 +46,7 @@ export function detect(facts: Facts): RegistryCommand | undefined {
     verdict('evict', eviction(facts), facts) ??
     dueDrain(facts) ??
     joinStep(facts) ??
+    duePromotion(facts) ??
     firstCopy(facts) ??
     dueSort(facts)
   );
@@ -68,7 +83,7 @@ export function isSteady(view: View, state: DetectorState, timing: Timing, now: 
   return true;
 }
 
-/** Registers a process of a higher incarnation. Adds a node that asks to join and never was a member. */
+/** Registers a process of a higher incarnation. Adds a node that asks to join, unless it was removed. */
 export function newProcess(facts: Facts): RegistryCommand | undefined {
   const { registry, view, state, timing, now } = facts;
   const all = everyoneIn(view);
@@ -85,13 +100,32 @@ export function newProcess(facts: Facts): RegistryCommand | undefined {
       const value = { id, incarnation, storeId, address, keepsPlace, process, zone, nonce };
       return { command: { $case: 'register', value } };
     }
-    const isNew = !isKnown && !registry.incarnations.has(id) && whyFull(view) === '';
-    if (beat.join && isNew && ![...all, view.witness].some((m) => m?.address === address)) {
-      const spare = beat.spare === true || isChainFull(view);
-      return { command: { $case: 'addMember', value: { id, address, spare, expectedEpoch: 0 } } };
-    }
+    if (isKnown || !beat.join || whyFull(view) !== '') continue;
+    const isTaken = listedIn(view).some((m) => m.id === id || m.address === address);
+    if (!isTaken && !isKeptOut(view, beat, removedMembers(registry))) return addition(view, beat);
   }
   return undefined;
+}
+
+/** S3. A full chain makes a replica of a server, unless that votes already, or `MemberAdd` has asked for a member. */
+function addition(view: View, beat: NodeHeartbeat): RegistryCommand {
+  const { id, address, vote } = beat;
+  const isExpected = vote === ServerVote.HELD || isAnnounced(view, address);
+  const spare = beat.spare === true || (isChainFull(view) && !isExpected);
+  const learner = vote === ServerVote.AWAITED || undefined;
+  const value = { id, address, spare, learner, expectedEpoch: view.epoch };
+  return { command: { $case: 'addMember', value } };
+}
+
+/** S3: the leader promotes a learner, unless `MemberAdd` has reserved that for `MemberPromote`. */
+function duePromotion(facts: Facts): RegistryCommand | undefined {
+  const { view } = facts;
+  const learner = view.others.find(
+    (m) => m.learner === true && facts.hasCaughtUp(m) && !awaitsPromotion(view, m.id),
+  );
+  if (learner === undefined) return undefined;
+  const { id, incarnation } = learner;
+  return { command: { $case: 'promoteLearner', value: { id, incarnation } } };
 }
 
 /** R9: gives the place behind the tail to the next node, or follows the tail's report if it is of exactly this epoch. */

@@ -84,6 +84,11 @@ export class Facts {
     return beat?.replica?.current === true || (beat?.incomplete === false && !this.lagOf(member));
   }
 
+  /** S3: does the learner have the data of a chain that is heard? */
+  hasCaughtUp(member: Member): boolean {
+    return this.isServed && this.isPresent(member) && this.isCurrent(member);
+  }
+
   /** Has the node failed to work with the present serving members? */
   hasFailed({ id }: Member): boolean {
     return Number.isFinite(this.state.losses.failedAt(id));

@@ -27,8 +27,8 @@ export const blockedDetections = 5;
 export const vouchedDetections = 5;
 /** The same while other links fail, too. */
 export const doubtedDetections = 3;
-/** Detection times for which a new chain waits for the nodes of all its servers (C1). */
-export const foundingDetections = 5;
+/** S4: milliseconds that the leader leaves to the coordinator that was asked for a removal. */
+export const strayVoteMs = 500;
 /** Milliseconds for which a view must have lasted before the leader sorts the chain by zone (V4). */
 export const settledMs = 30_000;
 

@@ -6,8 +6,9 @@ import {
   MemberState,
   type NodeHeartbeat,
 } from '../../gen/keychaindb/v1/coordinator.js';
-import { isFullMember, isSameStart, isServing } from '../../model/view.js';
+import { isKeptOut, isSameStart, isServing, kindOf } from '../../model/view.js';
 import { whyFull, wrongMember } from '../registry/member-name.js';
+import { removedMembers } from '../registry/membership.js';
 import { highestIncarnation, type RegistryState } from '../registry/registry-state.js';
 import type { DetectorState, Known } from './state.js';
 
@@ -51,25 +52,19 @@ export function noticeFor(known: Known, beat: NodeHeartbeat): string {
   if (isMember(registry, id)) {
     const user = all(registry.view).find((m) => m.address === address && m.id !== id);
     const isThere = all(registry.view).some((m) => m.address === address && m.id === id);
-    if (user === undefined || isThere) return whyNoSpare(known, beat);
+    if (user === undefined || isThere) return whyNoSpare(registry, beat);
     return `${address} is the address of member ${user.id}: start ${id} with another --listen, unless ${user.id} has moved`;
   }
-  const wasRemoved = registry.incarnations.has(id);
+  const wasRemoved = isKeptOut(registry.view, beat, removedMembers(registry));
   const full = whyFull(registry.view);
   if (full !== '') return `${id} is not admitted: ${full}`;
   if (beat.join && !wasRemoved) return '';
-  return `${id} is not a member of the chain: ${commandLine(['chain', 'add'], [id, address])}`;
+  return `${id} is not a member of the chain: ${commandLine(['member', 'add', ...(beat.spare ? ['--spare'] : [])], [id, address])}`;
 }
 
-function whyNoSpare(
-  { registry: { view }, coordinators }: Known,
-  { id, address, spare }: NodeHeartbeat,
-): string {
-  if (spare !== true || all(view).some((m) => m.id === id && !isFullMember(m))) return '';
-  // A spare must not keep the vote of its server.
-  const remedy = coordinators.some((coordinator) => coordinator.address === address)
-    ? `${commandLine(['member', 'remove'], [id])}, then join under a new --id, with an empty --data-dir`
-    : `${commandLine(['chain', 'remove'], [id])}, then ${commandLine(['chain', 'add', '--spare'], [id, address])}`;
+function whyNoSpare({ view }: RegistryState, { id, address, spare }: NodeHeartbeat): string {
+  if (spare !== true || all(view).some((m) => m.id === id && kindOf(m) === 'replica')) return '';
+  const remedy = `${commandLine(['member', 'remove'], [id])}, then ${commandLine(['member', 'add', '--spare'], [id, address])}`;
   return `${id} stays a full member in spite of --spare; to change that: ${remedy}`;
 }
 

@@ -22,7 +22,7 @@ export interface Known {
   readonly coordinators: readonly { readonly id: string; readonly address: string }[];
   /** Addresses of the committed group. */
   readonly addresses: readonly string[];
-  /** The servers that the flags of this server name; none at a separate coordinator. */
+  /** The servers that have founded the cluster, or that the flags of a restored server name. */
   readonly founders: readonly Founder[];
 }
 

@@ -23,7 +23,8 @@ export function shownView(facts: Facts, isEarly: boolean): View {
     if (isServing(m)) return isServed ? m : { ...m, state: MemberState.LASTSRV };
     if (!hears(m)) return { ...m, state: MemberState.OFFLINE };
     if (m.state !== MemberState.WAITING) return m;
-    const hasSource = !m.spare && isServed && !!facts.beatOf(m)?.replica?.source;
+    const hasSource =
+      (!m.spare || m.learner === true) && isServed && !!facts.beatOf(m)?.replica?.source;
     const isCopying = hasSource && !m.drained && !facts.isCurrent(m);
     return isCopying ? { ...m, state: MemberState.SYNCING } : { ...m, note: whyWaits(m, facts) };
   };

@@ -8,7 +8,7 @@ import { answersClients, etcdMembersOf, nodesOf } from '../../model/view.js';
 
 /*
  * etcd's tools announce a member before it starts, and know it by a number from then on. The view keeps these announcements for etcd's
- * member list. No rule of the chain or of Raft reads them: a server joins, serves and votes as it would without one.
+ * member list. An announced address admits a removed id (S5), and an announced learner waits for its promotion (S3).
  */
 
 /** Members that were announced and have not started. Every view carries them. */

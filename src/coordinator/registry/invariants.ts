@@ -1,6 +1,14 @@
 import { assert } from '../../base/assert.js';
 import { type Member, MemberState, type View } from '../../gen/keychaindb/v1/coordinator.js';
-import { everyoneIn, isFed, isServing, isShort, servingOf } from '../../model/view.js';
+import {
+  everyoneIn,
+  isFed,
+  isServing,
+  isShort,
+  listedIn,
+  removedIn,
+  servingOf,
+} from '../../model/view.js';
 
 /** Invariant 11 of docs/protocol.md: what a view is, and what one change may do to it. */
 export function assertView(before: View, after: View): void {
@@ -22,6 +30,14 @@ export function assertView(before: View, after: View): void {
     'a surplus member is a spare',
   );
   check(!everyoneIn(after).some(({ id }) => id === after.witness?.id), 'a witness has no node');
+  check(
+    everyoneIn(after).every((m) => m.learner !== true || (m.spare && !members.includes(m))),
+    'a learner is a spare outside the chain',
+  );
+  check(
+    !removedIn(after).some(({ id }) => listedIn(after).some((m) => m.id === id)),
+    'a removed id is no member',
+  );
   if (epoch === before.epoch) return;
   check(epoch === before.epoch + 1, 'one change, one epoch');
   check(before.members.length === 0 || members.length > 0, 'a chain never loses its last member');

@@ -2,7 +2,7 @@ import { isWildcard } from '../../base/address.js';
 import { KeychainError } from '../../base/errors.js';
 import { idBytesMax } from '../../base/limits.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
-import { isFullMember, nodesOf } from '../../model/view.js';
+import { kindOf, nodesOf } from '../../model/view.js';
 
 /** Letters of a host and port. */
 const addressBytesMax = 261;
@@ -60,10 +60,12 @@ export function checkNamed(field: string, ids: readonly string[], view: View): v
   throw new KeychainError('BAD_REQUEST', message, { field });
 }
 
-/** Would a node that joins now be a replica? Members that are down count: they keep their claim to a place. */
+/** Would a node that joins now be a replica? Learners, and members that are down, keep their claim to a place. */
 export function isChainFull(view: View): boolean {
   const { length, membersAtLength = length } = view;
-  return length > 0 && nodesOf(view).filter(isFullMember).length >= membersAtLength;
+  return (
+    length > 0 && nodesOf(view).filter((m) => kindOf(m) !== 'replica').length >= membersAtLength
+  );
 }
 
 /** Why no further member is taken in; '' if there is room. */

@@ -14,7 +14,10 @@ import { isFullMember, isShort, nodesOf, servesIn, servingOf } from '../../model
 /** The number of nodes that can have a copy: the full members, and the replicas that the chain's length has room for. */
 export function intendedMembers(view: View, all = nodesOf(view)): number {
   if (!rulesOf(view).keepsMajority) return formerPlaces(view, all);
-  return Math.max(all.filter(isFullMember).length, Math.min(view.length, all.length));
+  return Math.max(
+    all.filter(isFullMember).length,
+    Math.min(view.length, all.filter((node) => node.learner !== true).length),
+  );
 }
 
 /** V2: a majority of the servers. Beside a witness half of them are enough, but never one of two. */

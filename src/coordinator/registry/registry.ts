@@ -1,13 +1,7 @@
-import { equalBytes, noBytes } from '../../base/bytes.js';
-import type { Reason } from '../../base/errors.js';
+import { equalBytes } from '../../base/bytes.js';
 import { commandLine, option } from '../../base/shell-command.js';
 import {
-  type AddFounders,
-  type AddMemberRequest,
-  type AddWitnessRequest,
-  type ChangeEtcdMemberRequest,
   type ChangeView,
-  type CreateCluster,
   type DrainMemberRequest,
   type Member,
   type MemberName,
@@ -17,7 +11,6 @@ import {
   type RecoverChainRequest,
   type RegisterIncarnation,
   type RegistryCommand,
-  type RemoveMemberRequest,
   type ReorderChainRequest,
   type SetChainLengthRequest,
   type SetChainZonesRequest,
@@ -28,8 +21,6 @@ import {
 import { idsOutside } from '../../migrate/min-copies.js';
 import { rulesOf } from '../../migrate/registry-rules.js';
 import {
-  etcdMembersOf,
-  everyoneIn,
   isFed,
   isFullMember,
   isServing,
@@ -38,24 +29,39 @@ import {
   nodesOf,
   servingOf,
 } from '../../model/view.js';
-import { changedEtcdMembers, withEtcdMembers } from './etcd-members.js';
-import { intendedMembers, targetCopies, withMinCopies } from './min-copies.js';
-import { isSortedByZone, sortedByZone, withSurplus, wrongZones } from './placement.js';
+import {
+  accepted,
+  changed,
+  isSo,
+  isStale,
+  left,
+  type RegistryDecision,
+  refused,
+  replaced,
+  stale,
+  withoutLeaving,
+} from './decision.js';
+import {
+  addFounders,
+  addMember,
+  addWitness,
+  changeEtcdMember,
+  createCluster,
+  keptOut,
+  promoted,
+  promoteLearner,
+  readmitMember,
+  removedMembers,
+  removeMember,
+} from './membership.js';
+import { intendedMembers, targetCopies } from './min-copies.js';
+import { isSortedByZone, sortedByZone, wrongZones } from './placement.js';
 import {
   highestIncarnation,
   joinProgress,
   noProgress,
-  type RegistryEvent,
   type RegistryState,
 } from './registry-state.js';
-
-/** A command that was refused changes nothing. */
-export interface RegistryDecision {
-  readonly events: readonly RegistryEvent[];
-  /** '' if the command was accepted. */
-  readonly reason: Reason | '';
-  readonly message: string;
-}
 
 /** Depends on state and command alone, so that every coordinator decides the same. */
 export function decide(state: RegistryState, { command }: RegistryCommand): RegistryDecision {
@@ -66,6 +72,10 @@ export function decide(state: RegistryState, { command }: RegistryCommand): Regi
       return addMember(state, command.value);
     case 'removeMember':
       return removeMember(state, command.value);
+    case 'readmitMember':
+      return readmitMember(state, command.value);
+    case 'promoteLearner':
+      return promoteLearner(state, command.value);
     case 'drainMember':
       return drainMember(state, command.value);
     case 'reorderChain':
@@ -108,19 +118,13 @@ export function decide(state: RegistryState, { command }: RegistryCommand): Regi
   }
 }
 
-function createCluster(state: RegistryState, command: CreateCluster): RegistryDecision {
-  if (state.clusterId.byteLength > 0) return refused('BAD_REQUEST', 'the cluster exists');
-  const { clusterId, chainId, strictFlags } = command;
-  const view = { ...state.view, clusterId, chainId, ...(strictFlags && { strictFlags }) };
-  return accepted({ type: 'ClusterCreated', view });
-}
-
 /** Decided once every member of the chain and every coordinator reads records of this level. */
 function raiseRecords(state: RegistryState, command: RaiseRecords): RegistryDecision {
   const { records, expectedEpoch } = command;
   if (records <= state.view.records) return isSo;
   if (isStale(state, expectedEpoch)) return stale(state, expectedEpoch);
-  return changed(state, { records });
+  const removed = rulesOf({ records }).listsRemoved ? removedMembers(state) : [];
+  return changed(state, { records, ...(removed.length > 0 && keptOut(removed)) });
 }
 
 function noteProgress(state: RegistryState, command: NoteProgress): RegistryDecision {
@@ -130,42 +134,6 @@ function noteProgress(state: RegistryState, command: NoteProgress): RegistryDeci
   const told = { committed, served: new Map(Object.entries(served)) };
   const progress = joinProgress(state.progress, told, view);
   return accepted({ type: 'ProgressNoted', view, progress });
-}
-
-function refused(reason: Reason, message: string): RegistryDecision {
-  return { events: [], reason, message };
-}
-
-function accepted(event: RegistryEvent): RegistryDecision {
-  return { events: [event], reason: '', message: '' };
-}
-
-/** One change, one epoch (invariant 11). */
-function changed(
-  { view }: RegistryState,
-  change: Partial<View>,
-  registered?: MemberName,
-): RegistryDecision {
-  const next = withEtcdMembers(view, following(view, change));
-  return accepted({ type: 'ViewChanged', view: next, ...(registered && { registered }) });
-}
-
-function following(view: View, change: Partial<View>): View {
-  return withMinCopies(view, withSurplus({ ...view, ...change, epoch: view.epoch + 1 }));
-}
-
-/** C5: a member leaves on request only if enough others serve. */
-function left(state: RegistryState, id: string, change: Partial<View>): RegistryDecision {
-  const { view } = state;
-  const next = following(view, change);
-  const [{ minCopies = 1 }, { length }] = [next, servingOf(next)];
-  if (length >= minCopies || !servingOf(view).some((m) => m.id === id))
-    return changed(state, change);
-  const message =
-    length === 0
-      ? `${id} is the last member that serves: without it the data is gone; add another one first`
-      : `a write needs ${minCopies} copies, and without ${id} the chain has ${length}: bring another member back first, or lower the minimum with \`keychaindb chain min-copies\``;
-  return refused('LAST_SERVING', message);
 }
 
 export const restartEvidence = 'it has started again';
@@ -183,125 +151,9 @@ function evicting(
   return { ...decision, events };
 }
 
-/** The registry is already as requested: a repeated command succeeds, and changes nothing. */
-const isSo: RegistryDecision = { events: [], reason: '', message: '' };
-
-/** Was the operator's change meant for another view than this one? 0: it is meant for any view. */
-function isStale({ view }: RegistryState, expectedEpoch: number): boolean {
-  return expectedEpoch !== 0 && expectedEpoch !== view.epoch;
-}
-
-function stale({ view }: RegistryState, expectedEpoch: number): RegistryDecision {
-  return refused('STALE_EPOCH', `the view is of epoch ${view.epoch}, not ${expectedEpoch}`);
-}
-
 function isOnlyServing(members: readonly Member[], id: string): boolean {
   const serving = servingOf({ members });
   return serving.length === 1 && serving[0]?.id === id;
-}
-
-function addMember(state: RegistryState, command: AddMemberRequest): RegistryDecision {
-  const { id, address, spare, expectedEpoch } = command;
-  const { members, others } = state.view;
-  const all = [...members, ...others];
-  const known = all.find((m) => m.id === id);
-  if (known !== undefined && known.address !== address) {
-    return refused('MEMBER_EXISTS', `${id} is a member of the chain already, at ${known.address}`);
-  }
-  if (known !== undefined && known.spare !== spare && known.surplus !== true) {
-    const what = known.spare ? 'as a spare' : 'and no spare';
-    return refused('MEMBER_EXISTS', `${id} is a member already, ${what}: remove it first`);
-  }
-  if (known !== undefined && !known.drained && known.leaving !== true) return isSo;
-  if (isStale(state, expectedEpoch)) return stale(state, expectedEpoch);
-  if (known !== undefined)
-    return replaced(state, known, { ...withoutLeaving(known), drained: false });
-  const { witness } = state.view;
-  if (id === witness?.id)
-    return refused('MEMBER_EXISTS', `${id} is the witness: remove it first, or choose another id`);
-  const user = [...all, witness].find((m) => m?.address === address);
-  if (user !== undefined) {
-    return refused('ADDRESS_IN_USE', `${address} is the address of member ${user.id}`);
-  }
-  // An earlier process of this id can't come back: only a higher incarnation registers.
-  const added: Member = {
-    ...unseenMember(id, address, spare),
-    // The founders count at once, so that the first write has its copies.
-    ...(rulesOf(state.view).marksNewMembers && members.length > 0 && { isNew: true }),
-  };
-  return changed(state, { others: [...others, added] });
-}
-
-function unseenMember(id: string, address: string, spare: boolean): Member {
-  return {
-    ...{ id, incarnation: 0, address, state: MemberState.OFFLINE, storeId: noBytes },
-    ...{ drained: false, spare, note: '', since: 0 },
-  };
-}
-
-/** C1: a restored chain has no clients yet, so it gets its minimum at once, as a new one does. */
-function addFounders(state: RegistryState, { founders }: AddFounders): RegistryDecision {
-  const { view } = state;
-  if (view.ofServers === true) return isSo;
-  const listed = [...everyoneIn(view), ...(view.witness ? [view.witness] : [])];
-  const added = founders
-    .filter(({ id, address }) => !listed.some((m) => m.id === id || m.address === address))
-    .map(({ id, address }) => unseenMember(id, address, false));
-  const counted = view.others.map(({ isNew: _, ...member }) => member);
-  const change = { ofServers: true, others: [...counted, ...added] };
-  const minCopies = targetCopies({ ...view, ...change });
-  return changed({ ...state, view: { ...view, minCopies } }, change);
-}
-
-function replaced(state: RegistryState, member: Member, next: Member): RegistryDecision {
-  const { members, others } = state.view;
-  const within = (list: readonly Member[]): readonly Member[] =>
-    list.includes(member) ? list.map((m) => (m === member ? next : m)) : list;
-  return changed(state, { members: within(members), others: within(others) });
-}
-
-function withoutLeaving({ leaving: _, ...member }: Member): Member {
-  return member;
-}
-
-/** V1. */
-function addWitness(state: RegistryState, witness: AddWitnessRequest): RegistryDecision {
-  const { id, address, zone } = witness;
-  const { view } = state;
-  const known = view.witness;
-  if (known !== undefined && known.id !== id) {
-    const remove = commandLine(['member', 'remove'], [known.id]);
-    return refused(
-      'MEMBER_EXISTS',
-      `a cluster has one witness, and this has ${known.id}: ${remove}`,
-    );
-  }
-  // A list of founders does not say which one is the witness.
-  const isUnseen = (m: Member): boolean => m.incarnation === 0 && rulesOf(view).keepsMajority;
-  if (everyoneIn(view).some((m) => m.id === id && !isUnseen(m)))
-    return refused(
-      'MEMBER_EXISTS',
-      `${id} is a server with data: remove it first, or give the witness another --id`,
-    );
-  if (known?.address === address && known.zone === zone) return isSo;
-  const others = view.others.some((m) => m.id === id)
-    ? view.others.filter((m) => m.id !== id)
-    : view.others;
-  return changed(state, { witness, others });
-}
-
-function removeMember(state: RegistryState, command: RemoveMemberRequest): RegistryDecision {
-  const { id, expectedEpoch } = command;
-  const { members, others, witness } = state.view;
-  if (![...members, ...others, witness].some((m) => m?.id === id)) {
-    return state.incarnations.has(id)
-      ? isSo
-      : refused('MEMBER_NOT_FOUND', `${id} is not a member of the chain`);
-  }
-  if (isStale(state, expectedEpoch)) return stale(state, expectedEpoch);
-  if (id === witness?.id) return changed(state, { witness: undefined });
-  const stays = (m: Member): boolean => m.id !== id;
-  return left(state, id, { members: members.filter(stays), others: others.filter(stays) });
 }
 
 /** R16: takes a member out of the chain. It is taken in again only as another process, or when it is added again. */
@@ -490,17 +342,6 @@ function setMinCopies(state: RegistryState, command: SetMinCopiesRequest): Regis
   return changed(state, { minCopiesOverride: count === 0 ? undefined : count });
 }
 
-function changeEtcdMember(
-  state: RegistryState,
-  command: ChangeEtcdMemberRequest,
-): RegistryDecision {
-  const members = changedEtcdMembers(state.view, command);
-  if ('reason' in members) return refused(members.reason, members.message);
-  return members === etcdMembersOf(state.view)
-    ? isSo
-    : changed(state, { etcdMembers: { members } });
-}
-
 /**
  * A new process was heard. Its higher incarnation proves that the older process of the same id is gone, so the old one loses
  * its place at once. If no other serving member is heard, the old place is kept instead: each member that returns may have
@@ -530,6 +371,7 @@ function register(state: RegistryState, command: RegisterIncarnation): RegistryD
     ...(command.nonce !== undefined && { nonce: command.nonce }),
     ...(known.isNew === true && { isNew: true }),
     ...(known.surplus === true && { surplus: true }),
+    ...(known.learner === true && { learner: true }),
     note: '',
   };
   const isLeft = keepsPlace || isOnlyServing(members, id);
@@ -582,6 +424,7 @@ function startSync(state: RegistryState, name: MemberName): RegistryDecision {
   if (member === undefined || member.state !== MemberState.WAITING) {
     return refused('MEMBER_NOT_FOUND', `${name.id} does not wait to join`);
   }
+  if (member.learner === true) return refused('BAD_REQUEST', `${name.id} is a learner`);
   if (member.drained && !isShort(state.view))
     return refused('BAD_REQUEST', `${name.id} is drained`);
   if (members.length === 0 || members.some((m) => !isServing(m))) {
@@ -633,7 +476,7 @@ function aloneIn({ members, others }: View, member: Member): Pick<View, 'members
     .filter((m) => !others.some((o) => o.id === m.id))
     .map((m) => ({ ...m, state: MemberState.OFFLINE }));
   return {
-    members: [asServing(member)],
+    members: [asServing(promoted(member))],
     others: [...others.filter((m) => m !== member), ...gone],
   };
 }

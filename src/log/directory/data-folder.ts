@@ -80,13 +80,15 @@ export interface Caller {
   readonly address: string;
 }
 
-/** How far a server with `--cluster` has come in founding a cluster (R35). */
+/** How far a server has come in founding a cluster (R35). */
 export interface Founding {
   /** Hex of 16 random bytes. */
   readonly token: string;
   /** The id of the only cluster that this token may found, in hex; id and host:port of its first coordinators. */
   readonly pledge?: string;
   readonly voters?: readonly (readonly [string, string])[];
+  /** The level of records that all founders read. Release 0.6.0 notes none. */
+  readonly records?: number;
 }
 
 /** How a node finds its cluster again. It stays when the store is emptied. */
@@ -95,8 +97,6 @@ export interface Contact {
   readonly clusterId: string;
   /** host:port of each coordinator. */
   readonly coordinators: readonly string[];
-  /** The server has come from a predecessor of this cluster, and has not joined yet (R36). */
-  readonly isReturning?: boolean;
 }
 
 const identityKey = metaKey('identity');

@@ -5,17 +5,16 @@ import { createSecureContext, type SecureContext, type SecureVersion } from 'nod
 import { isDeepStrictEqual } from 'node:util';
 import { KeychainError } from '../../base/errors.js';
 import { decodeText, unreadableFile } from '../../base/text-file.js';
+import type { Naming } from './peer.js';
 
 /** Paths of files in PEM, or the PEM text itself. */
-export interface CertificateFiles {
+export interface CertificateFiles extends Naming {
   /** The own certificate, then any certificates between it and its CA. */
   readonly cert?: string | undefined;
   readonly key?: string | undefined;
   /** The trusted CAs; by default those that Node knows. */
   readonly ca?: string | undefined;
   readonly minVersion?: SecureVersion | undefined;
-  /** A certificate of `ca` with one of these common names may act as any server. */
-  readonly serverNames?: readonly string[] | undefined;
 }
 
 /** The contents, as `node:tls` takes them. */
@@ -47,10 +46,13 @@ export class Certificates {
   #loaded: Loaded;
   /** The files hold a certificate that `look` has refused. The next start would refuse it, too. */
   hasRefused = false;
+  /** For the certificates of `ca`. */
+  naming: Naming;
 
   /** Throws BAD_REQUEST, naming the file, if the files are no good. */
   constructor(files: CertificateFiles) {
     this.#files = files;
+    this.naming = files;
     this.#loaded = load(
       files,
       kinds.map((kind) => readNow(files[kind])),
@@ -64,10 +66,6 @@ export class Certificates {
 
   get contents(): Contents {
     return this.#loaded.contents;
-  }
-
-  get serverNames(): readonly string[] {
-    return this.#files.serverNames ?? [];
   }
 
   get expiresAt(): number {

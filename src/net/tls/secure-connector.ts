@@ -9,7 +9,7 @@ import { badRequest, KeychainError } from '../../base/errors.js';
 import type { Peer } from '../../rpc/identity.js';
 import { connected } from '../socket/sockets.js';
 import { Certificates } from './certificates.js';
-import { peerOf, whyUntrusted } from './peer.js';
+import { type Naming, peerOf, whyUntrusted } from './peer.js';
 
 /** Milliseconds that the other end may take to shake hands. */
 const handshakeMs = 10_000;
@@ -162,13 +162,19 @@ export class SecureConnector {
     const wrong =
       secured.authorizationError ??
       (isForProcesses
-        ? namesNoProcess(peerOf(secured, certificates.serverNames))
+        ? namesNoProcess(peerOf(secured, namingAt(address, certificates.naming)))
         : checkServerIdentity(host, certificate));
     if (wrong === undefined) return secured;
     secured.destroy();
     const why = whyUntrusted(wrong, certificate);
     throw new KeychainError('TLS_FAILED', `the certificate of ${address} is not trusted: ${why}`);
   }
+}
+
+/** A server without a URI must have a certificate for the address that was dialled, or for one that it is known by. */
+function namingAt(dialed: string, naming: Naming): Naming {
+  const { addressesOf } = naming;
+  return { ...naming, addressesOf: addressesOf && ((id) => [dialed, ...(addressesOf(id) ?? [])]) };
 }
 
 function namesNoProcess({ identity }: Peer): string | undefined {

@@ -63,6 +63,14 @@ export function retriedVerbs(options: ClusterVerbsOptions) {
     chainStatus: (timeoutMs: number) => call(service.chainStatus, {}, timeoutMs),
     addMember: change(service.addMember),
     removeMember: change(service.removeMember),
+    /** As `removeMember`, for a caller that counts on the end of the vote. */
+    async removeServer(id: string, timeoutMs: number): Promise<void> {
+      if ((await call(service.removeMember, { id, expectedEpoch: 0 }, timeoutMs)).isComplete)
+        return;
+      const message = `a server of 0.6.0 has removed the node ${id}, but not its vote: ask again at an upgraded server`;
+      throw new KeychainError('OUTCOME_UNKNOWN', message);
+    },
+    readmitMember: change(service.readmitMember),
     drainMember: change(service.drainMember),
     reorderChain: change(service.reorderChain),
     recoverChain: change(service.recoverChain),

@@ -2,10 +2,11 @@ import { assert } from '../../base/assert.js';
 import { toHex } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { commandLine } from '../../base/shell-command.js';
+import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import { Succession } from '../../gen/keychaindb/v1/recovery.js';
 import type { DataFolder } from '../../log/directory/data-folder.js';
-import { everyoneIn } from '../../model/view.js';
-import { isBlank } from '../../raft/durable-record.js';
+import { everyoneIn, isKeptOut } from '../../model/view.js';
+import { serverOf } from '../../model/votes.js';
 import type { RaftOptions } from '../../raft/runtime.js';
 import type { FreshCoordinator } from '../admission.js';
 import { verbsOf } from '../host.js';
@@ -27,11 +28,9 @@ import {
   type Starting,
 } from './inspect.js';
 import { coordinatorsMax } from './intent.js';
-import { serverOf } from './joining.js';
-import type { TakenStep } from './joining-server.js';
 import { announceLoss, giveUpVote, type LostVote, replaceVote } from './lost-vote.js';
-import { OrderedServer } from './ordered-join.js';
-import { finishMove, isGroupSuperseded, moveWitness, successorOf } from './recovery-stores.js';
+import { finishMove, moveWitness, successorOf } from './recovery-stores.js';
+import { RemovedServer } from './removed-server.js';
 import { RestoredServer } from './restored-server.js';
 
 /** How a coordinator enters its group. */
@@ -41,7 +40,7 @@ export interface CoordinatorPlan
   readonly rolledBack?: RaftOptions['rolledBack'];
   /** The id of the node in the same process; undefined: there is none. */
   readonly node?: string | undefined;
-  /** Set with `--cluster`. R35 has then made sure that the id is unused, and the server deals with a removal. */
+  /** Set for a server. R35 has then made sure that the id is unused, and the server deals with a removal. */
   readonly listed?: RaftOptions['listed'];
 }
 
@@ -53,13 +52,6 @@ interface Membership {
   readonly coordinators: readonly string[];
   /** A spare runs no coordinator, so its death never costs the majority. */
   readonly isSpare?: boolean;
-}
-
-/** A server that has yet to be admitted. */
-interface Ordered {
-  readonly server: OrderedServer;
-  /** host:port, from its flags. */
-  readonly named: readonly string[];
 }
 
 export interface Plan extends Membership, Pick<Found, 'node' | 'nodeDamage' | 'stored'> {}
@@ -75,10 +67,10 @@ export class Bootstrap {
   #restored: RestoredServer | undefined;
   #lost: LostVote | undefined;
   #empty: EmptyServer | undefined;
-  #ordered: Ordered | undefined;
-  /** Set when an empty server, or one with an order, has got its place. */
+  #removed: RemovedServer | undefined;
+  /** Set when an empty server has got its place. */
   #admitted: Admitted | undefined;
-  #joined: Membership | undefined;
+  #returnedIn = 0;
 
   constructor(own: Starting) {
     this.#own = own;
@@ -96,7 +88,10 @@ export class Bootstrap {
     [this.#restored, this.#lost, this.#empty] = [undefined, undefined, undefined];
     this.#inspected = await inspect(own);
     const { node, stored, vote, restoredFrom } = this.#inspected;
+    if (own.config.peers?.isDefault) own.address = stored?.address ?? own.address;
     const { peers } = own.host.handshake;
+    peers.list(own.servers);
+    peers.know(stored?.view);
     peers.restore((node ?? ('folder' in vote ? vote.folder : undefined))?.addresses ?? {});
     if (stored?.view !== undefined) peers.expect(everyoneIn(stored.view));
     let successor: Inspection['successor'];
@@ -108,7 +103,34 @@ export class Bootstrap {
     const isRestored = this.#restored !== undefined;
     if (successor === undefined && !isRestored) this.#stayInCluster();
     const isVoteDamaged = vote.state === 'damaged';
-    return { type: 'Inspected', successor, isRestored, isVoteDamaged, isEmpty: this.#isEmpty };
+    const isRemoved = own.isServer && vote.state !== 'member' && this.isKeptOut(stored?.view);
+    const isEmpty = this.#isEmpty;
+    return { type: 'Inspected', successor, isRestored, isVoteDamaged, isRemoved, isEmpty };
+  }
+
+  /** S5: does this view keep the server out, and has no later one let it return? */
+  isKeptOut(view: View | undefined): boolean {
+    const own = { id: this.#found.node?.id ?? this.#own.id, address: this.#own.address };
+    return view !== undefined && view.epoch > this.#returnedIn && isKeptOut(view, own);
+  }
+
+  /** @param latest what the roles knew when they closed */
+  async awaitReturn(latest: StoredCluster | undefined): Promise<LifeInput> {
+    const { node, vote, stored } = this.#found;
+    const known = latest ?? stored;
+    assert(known !== undefined, 'a removed server knows its cluster');
+    const own = { ...this.#own, id: node?.id ?? this.#own.id };
+    this.#removed ??= new RemovedServer(own, known, othersKnown(own, known));
+    if (!(await this.#removed.mayReturn())) return { type: 'Blocked' };
+    this.#returnedIn = this.#removed.returnedIn;
+    await this.closeProbes();
+    if (latest === undefined) await closeVote(vote);
+    return { type: 'Admitted' };
+  }
+
+  async closeProbes(): Promise<void> {
+    await this.#removed?.close();
+    this.#removed = undefined;
   }
 
   /** R34: no role may dial before the process knows its cluster. */
@@ -180,28 +202,16 @@ export class Bootstrap {
     return { type: 'Admitted' };
   }
 
-  async joinAsOrdered(): Promise<LifeInput> {
-    assert(this.#ordered !== undefined, 'the plan has asked for a join');
-    const last = await this.#ordered.server.attempt();
-    if (last === undefined) return { type: 'Blocked' };
-    this.#joined = await joinedMembership(this.#own, last, this.#ordered.named);
-    return { type: 'Admitted' };
-  }
-
-  /** Undefined: the server must first join as its flags order. */
-  async plan(): Promise<Plan | undefined> {
+  async plan(): Promise<Plan> {
     const { node, nodeDamage, stored } = this.#found;
-    const membership = this.#joined ?? (await this.#membership());
-    if (!('server' in membership)) return { ...membership, node, nodeDamage, stored };
-    this.#ordered = membership;
-    return undefined;
+    return { ...(await this.#membership()), node, nodeDamage, stored };
   }
 
-  async #membership(): Promise<Membership | Ordered> {
+  async #membership(): Promise<Membership> {
     const [own, found] = [this.#own, this.#found];
     if (own.config.coordinator === undefined) return { coordinators: own.named };
-    if (own.isAutomatic) return automaticMembership(own, found, this.#admitted);
-    return own.isServer ? orderedMembership(own, found) : separateCoordinator(own, found.vote);
+    if (own.isServer) return serverMembership(own, found, this.#admitted);
+    return separateCoordinator(own, found.vote);
   }
 }
 
@@ -235,7 +245,7 @@ async function requireSource(
 }
 
 /** R35: a server that knows its cluster starts without asking anybody. */
-async function automaticMembership(
+async function serverMembership(
   own: Starting,
   { vote, stored }: Found,
   admitted: Admitted | undefined,
@@ -244,7 +254,7 @@ async function automaticMembership(
   if (vote.state === 'member')
     return { coordinator: listedPlan(own, vote), coordinators: [own.address, ...coordinators] };
   await closeVote(vote);
-  // A later start with `--join` would take an unused store for a coordinator. But that of a witness may hold its way to a successor.
+  // The unused store of a witness may hold its way to a successor.
   const hasContact = 'folder' in vote && vote.folder.contact !== undefined;
   if (!hasContact) await own.keeper.dropUnusedVote(own.dirs.coordinator);
   return { coordinators, isSpare: (admitted ?? stored)?.isSpare ?? false };
@@ -276,87 +286,18 @@ function addressesToAsk(
   return [...all].filter((at) => at !== address);
 }
 
-/** A server with `--initial-cluster` or `--join` goes on with its vote, founds the cluster, or asks to be admitted. */
-async function orderedMembership(own: Starting, found: Found): Promise<Membership | Ordered> {
-  const { id, replaces, dirs } = own;
-  const { node, stored, vote } = found;
-  const isSuperseded =
-    own.founders !== undefined && replaces === undefined && (await isGroupSuperseded(own, node));
-  const founders = isSuperseded ? undefined : own.founders;
-  const named = founders === undefined ? own.named : [...founders.values()];
-  const known = othersKnown({ ...own, named }, stored);
-  if ('folder' in vote) {
-    // A start that was refused has left a store without a vote.
-    const isLeftOver = isBlank(vote.durable) && (replaces !== undefined || (isSuperseded && !node));
-    // After damage a sole founder has joined again, under another id.
-    const isRenamed = vote.folder.id !== id && !founders?.has(vote.folder.id);
-    if (!isLeftOver)
-      return voting(
-        own,
-        vote,
-        isRenamed ? [...new Set([...own.named, ...storedAddresses(stored)])] : named,
-        founders,
-      );
-    await closeVote(vote);
-    await own.keeper.dropUnusedVote(dirs.coordinator);
-  }
-  if (founders !== undefined && replaces === undefined) {
-    checkFounder(own);
-    return founders.has(id)
-      ? voting(own, await openVote(own), named, founders)
-      : { coordinators: known };
-  }
-  if (replaces === undefined && stored !== undefined && stored.clusterId.byteLength > 0) {
-    // This server gets no vote, so it has nothing to ask: it serves local reads even if nobody else runs.
-    // After a recovery it may be a full member, in spite of its flag (V3).
-    const isSpare = stored.isSpare ?? (own.wantsSpare && node?.contact?.isReturning !== true);
-    if (isSpare || stored.coordinators.length >= coordinatorsMax)
-      return { coordinators: known, isSpare };
-  }
-  return { server: new OrderedServer(own, known, stored !== undefined), named };
-}
-
-async function joinedMembership(
-  own: Starting,
-  last: TakenStep,
-  named: readonly string[],
-): Promise<Membership> {
-  const { coordinators } = last;
-  if (last.type === 'addCoordinator')
-    return voting(own, await openVote({ ...own, id: last.name }), coordinators);
-  const isSpare = 'isSpare' in last && last.isSpare;
-  // The group may still list the former addresses of coordinators that have just moved.
-  return {
-    coordinators: [...coordinators, ...(isSpare ? othersKnown({ ...own, named }) : [])],
-    isSpare,
-  };
-}
-
 /** A separate coordinator joins when it runs (coordinator.ts). After damage it may have another id than in its flags. */
 async function separateCoordinator(own: Starting, vote: FoundVote): Promise<Membership> {
-  checkFounder(own);
+  const { id, address, founders, named: coordinators } = own;
+  if (founders !== undefined && !founders.has(id))
+    throw new KeychainError('BAD_REQUEST', `--initial-cluster does not name ${id} (--id)`);
   const store = 'folder' in vote ? vote : await openVote(own);
-  return voting(own, store, own.named, store.folder.id === own.id ? own.founders : undefined);
-}
-
-function voting(
-  { id, address, dirs, isServer }: Starting,
-  store: VoteStore,
-  coordinators: readonly string[],
-  founders?: Starting['founders'],
-): Membership {
-  const remedy = isServer
-    ? `If the disk of ${id} is lost or damaged, remove ${dirs.coordinator} and start ${id} once with --replace ${id}`
-    : `Replace it: ${commandLine(['cluster', 'remove'], [id])}, then start another one under a new --id, with an empty --data-dir and --join`;
-  const origin = founders?.has(store.folder.id)
-    ? { founders }
-    : { founders: new Map(), join: coordinators.filter((each) => each !== address) };
+  const remedy = `Replace it: ${commandLine(['cluster', 'remove'], [id])}, then start another one under a new --id, with an empty --data-dir and --join`;
+  const origin =
+    founders !== undefined && store.folder.id === id
+      ? { founders }
+      : { founders: new Map(), join: coordinators.filter((each) => each !== address) };
   return { coordinator: { address, store, remedy, ...origin }, coordinators };
-}
-
-function checkFounder({ id, founders, servers }: Starting): void {
-  if (founders === undefined || servers.has(id)) return;
-  throw new KeychainError('BAD_REQUEST', `--initial-cluster does not name ${id} (--id)`);
 }
 
 /** host:port of the other processes that the flags name, or that the node has stored. */

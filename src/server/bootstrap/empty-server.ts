@@ -1,13 +1,19 @@
 import { toHex } from '../../base/bytes.js';
 import { pause } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
+import { recordLevelKnown } from '../../base/record-level.js';
 import { type MeetRequest, type MeetResponse, RaftService } from '../../gen/keychaindb/v1/raft.js';
-import type { Caller, DataFolder, Founding } from '../../log/directory/data-folder.js';
+import {
+  type Caller,
+  type DataFolder,
+  type Founding,
+  formatOfRecords,
+} from '../../log/directory/data-folder.js';
 import type { Listener } from '../../net/http/endpoint.js';
 import { type Method, unary } from '../../rpc/method.js';
 import { retriedVerbs } from '../../rpc/retry/cluster-verbs.js';
 import type { Host } from '../host.js';
-import { listenForProbes, peerRefusals, WaitReason } from '../waiting.js';
+import { listenForProbes, peerRefusals, removalNotice, WaitReason } from '../waiting.js';
 import { type FoundingStep, foundingStep, inOrder, listText } from './founding.js';
 import { openFolder, type Starting } from './inspect.js';
 import { coordinatorsMax } from './intent.js';
@@ -44,7 +50,7 @@ export function meetMethod(
   });
 }
 
-/** The shell of founding.ts: a server with `--cluster` and without data, until it has founded or joined a cluster. */
+/** The shell of founding.ts: a server without data, until it has founded or joined a cluster. */
 export class EmptyServer {
   readonly #server: Starting;
   readonly #host: Host;
@@ -85,12 +91,20 @@ export class EmptyServer {
     const { id, listen, probes: at, config, host } = this.#server;
     const probes = at && (await listenForProbes(at, this.#reason, host));
     // R10: until the former process counts as silent, an open port would vouch for its lost store.
-    await pause(host.clock, config.timing.detectionMs);
+    if (!this.#isPrivate) await pause(host.clock, config.timing.detectionMs);
     const refusals = peerRefusals(id, (caller) => this.#calledBy(caller));
     const methods = [...refusals, unary(RaftService.meet, () => this.#answer())];
     const peers = await host.listen({ address: listen, flag: '--peer-listen', methods });
     this.#listensSince = host.clock.monotonic();
     return [peers, probes];
+  }
+
+  get #isPrivate(): boolean {
+    return this.#server.config.coordinator?.cluster?.isPrivate === true;
+  }
+
+  get #records(): number {
+    return this.#server.config.recordLevel ?? recordLevelKnown;
   }
 
   #calledBy(caller: Caller): void {
@@ -123,11 +137,12 @@ export class EmptyServer {
     const { id, servers, witness } = this.#server;
     const { token = '', pledge = '' } = this.#founding ?? {};
     const clusterId = this.#host.handshake.cluster.hex;
-    return { id, clusterId, list: listText(servers), token, pledge, isWitness: witness && true };
+    const [list, records] = [listText(servers), this.#records];
+    return { id, clusterId, list, token, pledge, isWitness: witness && true, records };
   }
 
   async #survey(): Promise<FoundingStep> {
-    const { id, servers: list, wantsSpare: isSpare } = this.#server;
+    const { id, servers: list, wantsSpare: isSpare, config } = this.#server;
     const { clock } = this.#host;
     const began = clock.monotonic();
     const others = [...list].filter(([named]) => named !== id);
@@ -142,8 +157,9 @@ export class EmptyServer {
       list,
       answers: new Map(answers),
       caller: caller && `${caller.process} at ${caller.address}`,
-      hasListened: began - this.#listensSince >= quietMs,
+      hasListened: this.#isPrivate || began - this.#listensSince >= quietMs,
       isSpare,
+      mayFound: config.coordinator?.cluster?.mayFound === true,
     });
     // After a long pause the others may have drawn new tokens, and this server would found a cluster without a majority.
     const isStale = step.type === 'found' && clock.monotonic() - began > quietMs;
@@ -159,7 +175,8 @@ export class EmptyServer {
         return this.#drawToken(step.isFirst);
       case 'pledge': {
         const voters = inOrder(this.#server.servers).slice(0, coordinatorsMax);
-        await this.#store({ token: this.#answer().token, pledge: step.clusterId, voters });
+        const { token } = this.#answer();
+        await this.#store({ token, pledge: step.clusterId, voters, records: this.#records });
         return undefined;
       }
       case 'found':
@@ -183,12 +200,15 @@ export class EmptyServer {
   }
 
   async #found(): Promise<Admitted> {
-    const { pledge = '', voters = [] } = this.#founding ?? {};
+    const { pledge = '', voters = [], records = 0 } = this.#founding ?? {};
     const { handshake, life$ } = this.#host;
     const { id } = this.#server;
     handshake.cluster.adopt(Buffer.from(pledge, 'hex'));
     if (voters.some(([voter]) => voter === id))
-      await this.#write((folder) => folder.joinAs(id, pledge));
+      await this.#write(async (folder) => {
+        await folder.raiseFormat(formatOfRecords(records));
+        await folder.joinAs(id, pledge);
+      });
     life$.next({ type: 'Founded', clusterId: pledge });
     return { coordinators: voters.map(([, address]) => address), isSpare: false };
   }
@@ -205,6 +225,7 @@ export class EmptyServer {
         ? ''
         : `. Only the witness ${loneWitness} answers for the cluster, and it has no data. If all data is lost, stop ${loneWitness} and empty its data directory: then a restore or a new cluster can begin`;
     if (step.type === 'wait') this.#reason.set(step.why + advice);
+    if (step.type === 'stayOut') this.#reason.set(removalNotice(this.#server));
     if (step.type !== 'placed' && step.type !== 'addCoordinator') return undefined;
     handshake.cluster.adopt(clusterId);
     if (step.type === 'addCoordinator') await storeVote(this.#server, step.name);

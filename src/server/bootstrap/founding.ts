@@ -15,7 +15,7 @@ import { everyoneIn } from '../../model/view.js';
  * before it drew its own. But each of these pledges covers the last token of the other, so each token would be older than the other.
  */
 
-/** host:port by server id, from `--cluster`. */
+/** host:port by server id. */
 export type ServerList = ReadonlyMap<string, string>;
 
 export interface Survey {
@@ -28,6 +28,7 @@ export interface Survey {
   /** The server has listened for so long that a member would have called it. */
   readonly hasListened: boolean;
   readonly isSpare: boolean;
+  readonly mayFound: boolean;
 }
 
 export type FoundingStep =
@@ -96,16 +97,19 @@ function whyNotWitnesses(witnesses: readonly string[], list: ServerList): string
 }
 
 /** '' if all named servers are empty, have equal lists, and may found a cluster. */
-function whyNotFound({ own, list, answers, caller, hasListened, isSpare }: Survey): string {
+function whyNotFound(survey: Survey): string {
+  const { own, list, answers, caller, hasListened, isSpare, mayFound } = survey;
   const obstacles = [...answers].flatMap(([id, answer]) => {
     const server = `${id} at ${list.get(id)}`;
     if (typeof answer === 'string') return `${server} does not answer (${answer})`;
     if (answer.id !== id) return `${server} has --id ${answer.id}`;
-    if (answer.list === '') return `${server} has data, or runs without --cluster`;
+    if (answer.list === '') return `${server} has data`;
+    if (answer.records !== own.records) return `${server} runs another release`;
     return answer.list === own.list ? [] : `${server} has another list (${answer.list})`;
   });
   const found = ['no named server has a cluster', ...obstacles].join('; ');
   if (isSpare) return `${found}. A server with --spare founds none`;
+  if (!mayFound) return `${found}. With --initial-cluster-state existing, ${own.id} founds none`;
   if (!list.has(own.id)) return `${found}. ${own.id} founds none, as --cluster does not name it`;
   if (caller !== undefined)
     return `${found}. ${caller} belongs to a cluster and calls this address, or has done so: ${own.id} founds none. Add that server to --cluster. If its cluster is gone for good, stop ${own.id} and empty its data directory`;

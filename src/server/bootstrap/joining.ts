@@ -1,15 +1,23 @@
-import type { Reason } from '../../base/errors.js';
 import { commandLine } from '../../base/shell-command.js';
-import { isChainFull } from '../../coordinator/registry/member-name.js';
 import type {
   CoordinatorStatus,
   Member,
   NodeStatus,
+  RemovedMember,
   View,
   Witness,
 } from '../../gen/keychaindb/v1/coordinator.js';
 import type { GroupMember, RaftGroup } from '../../gen/keychaindb/v1/log.js';
-import { everyoneIn, isFullMember, isShort, sameName, servingOf } from '../../model/view.js';
+import {
+  awaitsPromotion,
+  everyoneIn,
+  isKeptOut,
+  kindOf,
+  listedIn,
+  sameName,
+  servingOf,
+} from '../../model/view.js';
+import { serverIds, serverOf, voteOf } from '../../model/votes.js';
 import type { ServerList } from './founding.js';
 import { coordinatorsMax } from './intent.js';
 
@@ -19,6 +27,8 @@ import { coordinatorsMax } from './intent.js';
  * No step is remembered: each follows from what the cluster has committed, so a server may crash between any two. A store gets the name
  * of a coordinator only after the group has committed that name, and only a name that the group had never had when this process asked.
  * Any other coordinator of the same server belongs to a lost store, and is removed first.
+ *
+ * The leader adds a node when it hears it, and promotes a learner (S3). So a server only has to run its node, and to take its vote.
  */
 
 export interface Joiner {
@@ -34,96 +44,75 @@ export interface Joiner {
   /** The name of the coordinator that it runs. */
   readonly coordinator: string | undefined;
   readonly detectionMs: number;
-  /** Absent with `--cluster`: the server then replaces its own former self, and only on evidence. */
-  readonly order?: Order;
-}
-
-/** What an operator's flags, or damage, permit a process without `--cluster`. */
-export interface Order {
-  /** The id of the server that it replaces. */
-  readonly replaces: string | undefined;
-  /** Its node has a store. */
-  readonly hasData: boolean;
-  /** Of the replaced node, once that is removed. */
-  readonly wasSpare?: boolean;
-  /** Only the damaged coordinator at its own address is replaced. */
-  readonly isVoteOnly?: boolean;
 }
 
 export interface ClusterFacts {
-  /** With `--cluster` both come from one linearizable read. */
+  /** These three come from one linearizable read. */
   readonly group: RaftGroup;
   readonly view: View;
+  readonly removed: readonly RemovedMember[];
   readonly nodes: readonly Pick<NodeStatus, 'id' | 'incarnation' | 'silentMs'>[];
   readonly coordinators: readonly Pick<CoordinatorStatus, 'id' | 'answered'>[];
 }
 
 export type JoiningStep =
-  /** A process with an order exits instead, by default with MEMBER_EXISTS. */
-  | { readonly type: 'wait'; readonly why: string; readonly reason?: Reason }
-  | { readonly type: 'removeNode'; readonly id: string; readonly isSpare: boolean }
+  | { readonly type: 'wait'; readonly why: string }
+  /** S5: the server was removed, and has no vote left. */
+  | { readonly type: 'stayOut' }
   | { readonly type: 'removeCoordinator'; readonly name: string }
-  | { readonly type: 'addNode'; readonly isSpare: boolean }
   | { readonly type: 'addWitness' }
   | { readonly type: 'addCoordinator'; readonly name: string }
   /** The group has removed the coordinator that this server runs. */
   | { readonly type: 'dropVote' }
   | { readonly type: 'placed'; readonly isSpare: boolean };
 
-/** The coordinators of the server s2 are s2, s2-2, s2-3 and so on. Undefined if the name fits no server. */
-export function serverOf(
-  coordinator: string,
-  servers: Pick<ServerList, 'has'>,
-): string | undefined {
-  return [coordinator, coordinator.replace(/-\d+$/, '')].find((id) => servers.has(id));
-}
+const unheard = { type: 'wait', why: 'the leader has not added it yet' } as const;
 
 export function joiningStep(own: Joiner, facts: ClusterFacts): JoiningStep {
-  if (own.coordinator !== undefined) return stepWithCoordinator(own, facts);
-  const { group, view } = facts;
-  const { id, address, order } = own;
-  const clash = whyNotInRole(own, view);
-  if (clash !== '') return { type: 'wait', why: clash };
-  const servers = new Set([id, ...own.list.keys(), ...listedIn(view).map((each) => each.id)]);
-  const former = formerCoordinator(own, facts, servers);
-  const obstacle = order
-    ? obstacleToOrder(id, order, facts, former)
-    : obstacleToJoin(own, facts, former);
-  if (obstacle !== undefined) return obstacle;
-  if (former !== undefined) return { type: 'removeCoordinator', name: former.id };
-  if (own.witness !== undefined) return stepOfWitness(own, facts, unusedName(id, group, servers));
-  const removal = order && removalOfReplaced(id, order, facts);
-  if (removal !== undefined) return removal;
-
-  // An earlier try may have ended before the store was made. A coordinator that has voted is refused when it starts.
-  const begun = order && group.members.find((member) => member.address === address);
-  const vote = {
-    type: 'addCoordinator',
-    name: begun?.id ?? unusedName(id, group, servers),
-  } as const;
-  if (order?.isVoteOnly) return vote;
-  const isSpare = begun === undefined && isToBeSpare(own, facts);
-  const votes = begun !== undefined || (!isSpare && hasFreeVote(facts, servers));
-  // With `--cluster` a node is added when it runs, so that a join that breaks off leaves none behind. But a server claims one of a
-  // limited number of places before it gets a vote: else another one might fill the chain first.
-  const addsNode = order ? !order.hasData : own.isRunning || (votes && view.length > 0);
-  if (addsNode && nodeIn(view, id) === undefined) return { type: 'addNode', isSpare };
-  return votes ? vote : { type: 'placed', isSpare };
-}
-
-function nodeIn(view: View, id: string | undefined): Member | undefined {
-  return everyoneIn(view).findLast((node) => node.id === id);
-}
-
-/** Undefined if the view lacks the node. A surplus member is no replica: it keeps its vote (V3). */
-function isReplicaIn(view: View, id: string | undefined): boolean | undefined {
+  const { group, view, removed } = facts;
+  const { id, address } = own;
+  const member = group.members.find((each) => each.id === own.coordinator);
+  if (isKeptOut(view, own, removed)) {
+    // Its coordinator must run on: the group may need it to commit its own removal.
+    if (member === undefined) return { type: 'stayOut' };
+    return { type: 'wait', why: `it was removed, and its coordinator ${member.id} still votes` };
+  }
+  if (member !== undefined) return stepWithCoordinator(own, view, member);
+  if (own.coordinator !== undefined) return { type: 'dropVote' };
   const node = nodeIn(view, id);
-  return node && !isFullMember(node);
+  const servers = serverIds(view, id, ...own.list.keys());
+  const former = voteOf({ id, address: node?.address ?? address }, group.members, servers);
+  const why =
+    whyNotInRole(own, view) || whyNotReplace(own, facts, former) || whyNotAtAddress(own, view);
+  if (why !== '') return { type: 'wait', why };
+  if (former !== undefined) return { type: 'removeCoordinator', name: former.id };
+  const name = unusedName(id, group, servers);
+  if (own.witness !== undefined) return stepOfWitness(own, facts, name);
+  const kind = node && kindOf(node);
+  if (kind === 'full' && hasFreeVote(facts, servers)) return { type: 'addCoordinator', name };
+  if (own.isRunning && kind === undefined) return unheard;
+  if (own.isRunning && kind === 'learner') return { type: 'wait', why: whyLearner(view, id) };
+  return { type: 'placed', isSpare: kind === undefined ? own.wantsSpare : kind === 'replica' };
 }
 
-/** The nodes and the witness. */
-function listedIn(view: View): readonly (Member | Witness)[] {
-  return [...everyoneIn(view), ...(view.witness ? [view.witness] : [])];
+export function whyLearner(view: View, id: string): string {
+  return awaitsPromotion(view, id)
+    ? 'it is a learner until `etcdctl member promote` has run'
+    : 'it is a learner until its copy is current';
+}
+
+/** S5: may a server that has left its cluster start its roles again? Not while another process has its id. */
+export function mayReturn(
+  own: Pick<Joiner, 'id' | 'address'>,
+  { view, removed }: Pick<ClusterFacts, 'view' | 'removed'>,
+): boolean {
+  const node = nodeIn(view, own.id);
+  const isReplaced = node !== undefined && node.incarnation > 0 && node.address !== own.address;
+  return !isKeptOut(view, own, removed) && !isReplaced;
+}
+
+function nodeIn(view: View, id: string): Member | undefined {
+  return everyoneIn(view).findLast((node) => node.id === id);
 }
 
 /** V1: a listed witness without a coordinator is replacing its disk, and one vote is kept for it. */
@@ -155,15 +144,15 @@ function stepOfWitness(own: Joiner, { group, view }: ClusterFacts, name: string)
 }
 
 /** V1: '' unless the process would be a second witness, or take the place of a server of the other kind. */
-function whyNotInRole({ id, witness, order }: Joiner, view: View): string {
+function whyNotInRole({ id, witness }: Joiner, view: View): string {
   const listed = view.witness?.id;
   const remove = (other: string): string => commandLine(['member', 'remove'], [other]);
   if (witness === undefined) {
-    return listed !== undefined && [id, order?.replaces].includes(listed)
-      ? `${listed} is the witness of the cluster: start it with --witness, or first ${remove(listed)}`
+    return listed === id
+      ? `${id} is the witness of the cluster: start it with --witness, or first ${remove(id)}`
       : '';
   }
-  // A restored server has listed all founders as nodes.
+  // The first view lists all founders as nodes.
   if ((nodeIn(view, id)?.incarnation ?? 0) > 0)
     return `${id} is a server with data in the cluster: start it without --witness, or first ${remove(id)}`;
   return listed === undefined || listed === id
@@ -171,82 +160,7 @@ function whyNotInRole({ id, witness, order }: Joiner, view: View): string {
     : `a cluster has at most one witness, and this one has ${listed}: stop ${id}, or ${remove(listed)}`;
 }
 
-/** The coordinator whose store is lost, if this process may replace it. */
-function formerCoordinator(
-  own: Joiner,
-  { group, view }: ClusterFacts,
-  servers: ReadonlySet<string>,
-): GroupMember | undefined {
-  if (own.order?.isVoteOnly) return group.members.find(({ address }) => address === own.address);
-  const lost = own.order ? own.order.replaces : own.id;
-  if (lost === undefined) return undefined;
-  const at = nodeIn(view, lost)?.address ?? (lost === own.id ? own.address : undefined);
-  // A coordinator that was restored, or ran as a separate process, may have any name.
-  return group.members.find(({ id, address }) => {
-    const server = serverOf(id, servers);
-    return id === lost || (server === undefined ? address === at : server === lost);
-  });
-}
-
-/** The node of a server that is replaced under another id leaves, too. */
-function removalOfReplaced(
-  id: string,
-  { replaces, wasSpare }: Order,
-  { group, view }: ClusterFacts,
-): JoiningStep | undefined {
-  if (replaces === undefined) return undefined;
-  const node = nodeIn(view, replaces);
-  if (node !== undefined) {
-    if (replaces === id) return undefined;
-    const isSpare = !isFullMember(node);
-    if (isSpare || !isShort(view)) return { type: 'removeNode', id: replaces, isSpare };
-    const why = `the removal of ${replaces} would lower the minimum of copies, and waits until ${view.minCopies} members serve`;
-    return { type: 'wait', why, reason: 'MEMBER_BEHIND' };
-  }
-  // The group refuses to remove an id that it has never had, and so exposes a misspelt one.
-  const isKnown = wasSpare !== undefined || group.removed.length > 0 || isReplicaIn(view, id);
-  return isKnown ? undefined : { type: 'removeCoordinator', name: replaces };
-}
-
-function isToBeSpare({ id, wantsSpare, order }: Joiner, { group, view }: ClusterFacts): boolean {
-  const known = isReplicaIn(view, id);
-  if (order === undefined) return known ?? (wantsSpare || isChainFull(view));
-  if (order.replaces !== undefined) return order.wasSpare ?? known ?? false;
-  // A recovery makes full members of replicas (V3).
-  if (wantsSpare) return known ?? true;
-  // A node with data that the view lacks was removed, or is of a cluster before a restore: it gets no vote.
-  return known ?? (order.hasData ? group.members.length < coordinatorsMax : isChainFull(view));
-}
-
-function obstacleToOrder(
-  id: string,
-  { replaces, hasData }: Order,
-  { view, coordinators }: ClusterFacts,
-  former: GroupMember | undefined,
-): JoiningStep | undefined {
-  if (replaces !== undefined && isReplicaIn(view, id)) {
-    const why = `${id} is a spare, and can't take the place of the full member ${replaces}: start the replacement under a new --id, with an empty --data-dir`;
-    if (isReplicaIn(view, replaces) === false) return { type: 'wait', why, reason: 'BAD_REQUEST' };
-    // The flag has done its work at an earlier start.
-    if (hasData) return { type: 'placed', isSpare: true };
-  }
-  if (!coordinators.some((each) => each.id === former?.id && each.answered)) return undefined;
-  const why = `${replaces ?? former?.id} runs at ${former?.address}: end it before another server takes its place`;
-  return { type: 'wait', why };
-}
-
-function obstacleToJoin(
-  own: Joiner,
-  facts: ClusterFacts,
-  former: GroupMember | undefined,
-): JoiningStep | undefined {
-  const why = whyNotReplace(own, facts, former) || whyNotAtAddress(own, facts.view);
-  return why === '' ? undefined : { type: 'wait', why };
-}
-
-function stepWithCoordinator(own: Joiner, { group, view }: ClusterFacts): JoiningStep {
-  const member = group.members.find(({ id }) => id === own.coordinator);
-  if (member === undefined) return { type: 'dropVote' };
+function stepWithCoordinator(own: Joiner, view: View, member: GroupMember): JoiningStep {
   // A learner never speaks first, so the leader would not learn its new address.
   if (member.learner && member.address !== own.address)
     return { type: 'removeCoordinator', name: member.id };
@@ -257,7 +171,7 @@ function stepWithCoordinator(own: Joiner, { group, view }: ClusterFacts): Joinin
     }
     if (whyNotInRole(own, view) !== '') return { type: 'removeCoordinator', name: member.id };
     if (!isListedWitness(own, view)) return { type: 'addWitness' };
-  } else if (nodeIn(view, own.id) === undefined) return { type: 'addNode', isSpare: false };
+  } else if (nodeIn(view, own.id) === undefined) return unheard;
   if (member.learner) return { type: 'wait', why: `its coordinator ${member.id} catches up` };
   return { type: 'placed', isSpare: false };
 }
@@ -290,7 +204,6 @@ function whyNotAtAddress({ id, address }: Joiner, view: View): string {
   return `${address} is the address of ${holder.id}: start that server at its new address, or ${commandLine(['member', 'remove'], [holder.id])}`;
 }
 
-/** If a member still has the name, this process may not replace it, and the group refuses the join. */
 function unusedName(id: string, group: RaftGroup, servers: ReadonlySet<string>): string {
   const used = new Set(group.removed);
   for (let count = 1; ; count += 1) {

@@ -4,16 +4,16 @@ import type { ClusterStatusResponse } from '../../gen/keychaindb/v1/coordinator.
 import { newIdentity, recordIdentity } from '../../log/directory/data-folder.js';
 import type { Put } from '../../log/engine/engine.js';
 import { recordSponsor } from '../../raft/durable-record.js';
+import type { ClusterVerbs } from '../../rpc/retry/cluster-verbs.js';
 import { askStatus } from '../admission.js';
 import type { Host } from '../host.js';
 import { verbsOf } from '../host.js';
 import type { LifeInput } from '../life.js';
 import type { Starting } from './inspect.js';
-import { Join } from './joining-server.js';
 
 /*
  * Replaces the store of a coordinator that is damaged or rolled back, before it starts. It has lost votes and acknowledged entries, so it
- * leaves the group and joins under a new id, as with `--replace`. A group of two can't decide that without it. But in such a group
+ * leaves the group and joins under a new id. A group of two can't decide that without it. But in such a group
  * the other member has every committed entry, and has voted for every leader. So there the coordinator keeps its id, and that member
  * becomes its sponsor (src/raft/state.ts).
  */
@@ -78,17 +78,44 @@ async function rejoin(
   const admin = verbsOf([...known], host);
   // Only a leader answers this, so a group that can decide nothing is left as it is.
   await admin.members(askMs);
-  // With `--cluster` a server without a vote takes the joining steps at each start.
-  if (own.isAutomatic) return quarantine().then(() => []);
-  const order = { replaces: undefined, hasData: false, isVoteOnly: true };
-  const last = await new Join(own, { order }).obey(admin, async ({ type }) => {
-    if (type === 'removeCoordinator') await quarantine();
-    // The copy shows that this process has removed the coordinator, and not an operator.
-    else if ((await host.directories.copiesIn(dirs.coordinator)).length === 0)
-      throw new KeychainError('MEMBER_NOT_FOUND', `the group has no member at ${address}`);
-    return true;
-  });
-  return [identityOf(last.type === 'addCoordinator' ? last.name : id)];
+  // A server without a vote takes the joining steps at each start.
+  if (own.isServer) return quarantine().then(() => []);
+  await leaveGroup(own, admin, quarantine);
+  return [identityOf(await joinUnderNewName(own, admin))];
+}
+
+/** Removes the coordinator that the group has at the address of this separate one. */
+async function leaveGroup(
+  { address, dirs, host }: Starting,
+  admin: ClusterVerbs,
+  quarantine: () => Promise<void>,
+): Promise<void> {
+  const { coordinators } = await admin.status(askMs);
+  const former = coordinators.find((each) => each.address === address);
+  if (former?.answered) {
+    const message = `${former.id} runs at ${address}: end it before another one takes its place`;
+    throw new KeychainError('MEMBER_EXISTS', message);
+  }
+  if (former !== undefined) {
+    await quarantine();
+    return admin.removeFromCluster(former.id, askMs);
+  }
+  if (coordinators.length === 0) throw new KeychainError('NO_LEADER', 'no group is known yet');
+  // The copy shows that this process has removed the coordinator, and not an operator.
+  if ((await host.directories.copiesIn(dirs.coordinator)).length === 0)
+    throw new KeychainError('MEMBER_NOT_FOUND', `the group has no member at ${address}`);
+}
+
+/** It may know only an address for clients, which does not list the removed names. So it learns those from refusals. */
+async function joinUnderNewName({ id, address }: Starting, admin: ClusterVerbs): Promise<string> {
+  for (let count = 2; ; count += 1) {
+    try {
+      await admin.joinCluster(`${id}-${count}`, address, askMs);
+      return `${id}-${count}`;
+    } catch (thrown) {
+      if (KeychainError.from(thrown).reason !== 'MEMBER_REMOVED') throw thrown;
+    }
+  }
 }
 
 /** The answers of the coordinators that know a group. */
@@ -132,7 +159,7 @@ function lastCoordinatorError({ id, dirs }: Starting, what: string, why: string)
   const remove = commandLine(['cluster', 'remove'], [id]);
   return new KeychainError(
     'CORRUPT',
-    `${what}. ${id} votes no more with it, and no other coordinator has given it a new place (${why}). It holds the membership only: no key is lost with it. If other coordinators exist, start them, then start ${id} again; or replace it (${remove}, and --replace or a new --id). Otherwise move ${dir} away, and begin a new group with \`keychaindb cluster restore\`, from a file of \`cluster snapshot\` or from the data directory of a node`,
+    `${what}. ${id} votes no more with it, and no other coordinator has given it a new place (${why}). It holds the membership only: no key is lost with it. If other coordinators exist, start them, then start ${id} again; or, if it is a separate coordinator, replace it (${remove}, and a new --id). Otherwise move ${dir} away, and begin a new group with \`keychaindb cluster restore\`, from a file of \`cluster snapshot\` or from the data directory of a node`,
     { dir },
   );
 }

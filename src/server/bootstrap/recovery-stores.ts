@@ -11,11 +11,10 @@ import { Succession, SurvivingCopy, Survivor } from '../../gen/keychaindb/v1/rec
 import { type DataFolder, newIdentity, recordIdentity } from '../../log/directory/data-folder.js';
 import { putSealed } from '../../log/engine/record.js';
 import { openLog } from '../../log/open-log.js';
-import { everyoneIn } from '../../model/view.js';
 import type { Host } from '../host.js';
 import { successorIn } from '../recovery-plan.js';
 import { takeSurvey } from '../recovery-survey.js';
-import { type StoredCluster, storedCluster } from '../stored-cluster.js';
+import type { StoredCluster } from '../stored-cluster.js';
 import { findingAtRest } from '../stores/findings.js';
 import type { StoreKeeper } from '../stores/keeper.js';
 import type { Starting } from './inspect.js';
@@ -39,23 +38,6 @@ export async function successorOf(
   return successorIn({ clusterId, answers });
 }
 
-/** Has a recovery or a restore replaced the group that `--initial-cluster` describes? Then the server joins, and founds nothing. */
-export async function isGroupSuperseded(
-  { id, address, named, host }: Starting,
-  node: DataFolder | undefined,
-): Promise<boolean> {
-  if (node !== undefined) {
-    const { view } = await storedCluster(node);
-    return Boolean(node.contact?.isReturning || view?.recoveredFrom || view?.restoredFrom);
-  }
-  const { answers } = await takeSurvey({ ...Survivor.decode(noBytes), address }, named, host);
-  return answers.some(({ view }) => {
-    const own = view === undefined ? [] : everyoneIn(view).filter((member) => member.id === id);
-    if (own.some(({ incarnation }) => incarnation > 0)) return false;
-    return view?.recoveredFrom === undefined ? view?.restoredFrom !== undefined : own.length > 0;
-  });
-}
-
 /** The store of the coordinator must be closed. It holds only votes and views of the former cluster. */
 export async function finishMove(
   { dirs, keeper, host }: Starting,
@@ -76,11 +58,7 @@ export async function finishMove(
     await foundGroup(dirs.coordinator, group, view, host);
     await node.engine.write([putSealed(seenKey, View.encode(view).finish())], { sync: true });
   }
-  await node.endSuccession({
-    clusterId,
-    coordinators: addresses,
-    isReturning: group === undefined,
-  });
+  await node.endSuccession({ clusterId, coordinators: addresses });
   host.life$.next({ type: 'MovedToSuccessor', clusterId, isFounder: group !== undefined });
 }
 

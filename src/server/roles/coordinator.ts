@@ -36,7 +36,7 @@ import {
   refuseTwin,
 } from '../admission.js';
 import type { CoordinatorPlan } from '../bootstrap/bootstrap.js';
-import { inOrder } from '../bootstrap/founding.js';
+import { inOrder, type ServerList } from '../bootstrap/founding.js';
 import { coordinatorsMax } from '../bootstrap/intent.js';
 import type { ServerConfig } from '../config.js';
 import type { Host } from '../host.js';
@@ -112,7 +112,8 @@ export class CoordinatorRole {
       prober: network,
       fatal,
       foundedId: folder.clusterId,
-      founders: foundersOf(config),
+      foundedRecords: own.founders.size > 0 ? folder.founding?.records : undefined,
+      founders: foundersOf(config, own.founders),
       recordLevel,
       prepareRecords,
       handshake,
@@ -150,7 +151,7 @@ export class CoordinatorRole {
       version: version(),
       askStatus: own.ask,
       node: voter.node,
-      servers: config.coordinator?.cluster,
+      servers: config.coordinator?.cluster?.servers,
     });
     this.methods = [
       ...coordinatorMethods({ coordinator, group, copies, clock, meter, handshake, timing }),
@@ -189,9 +190,11 @@ export class CoordinatorRole {
   }
 }
 
-function foundersOf({ node, coordinator }: ServerConfig): readonly Founder[] {
-  const list = node && (coordinator?.cluster ?? coordinator?.initialCluster);
-  return inOrder(list ?? new Map())
+/** @param pledged the founders in the store of this server; none if it was restored, or has joined */
+function foundersOf({ coordinator }: ServerConfig, pledged: ServerList): readonly Founder[] {
+  const listed = coordinator?.cluster?.servers;
+  if (listed === undefined) return [];
+  return inOrder(pledged.size > 0 ? pledged : listed)
     .slice(0, coordinatorsMax)
     .map(([id, address]) => ({ id, address }));
 }
@@ -246,6 +249,7 @@ async function startVoter(plan: CoordinatorPlan, config: ServerConfig, host: Hos
   registry.state$.subscribe(({ clusterId, view }) => {
     if (clusterId.byteLength > 0) bind(clusterId).catch(fatal);
     folder.raiseFormat(formatOfRecords(view.records)).catch(fatal);
+    host.handshake.peers.know(view);
   });
   void raft.removed.then(async () => {
     if (listed !== undefined) return;

@@ -56,6 +56,7 @@ export interface NodePlan extends NodeConfig {
   readonly accepts: AcceptsCluster;
   readonly keeper: StoreKeeper;
   readonly life: NonNullable<NodeOptions['life']>;
+  readonly vote: NonNullable<NodeOptions['vote']>;
   restart(restart: Restart): void;
 }
 
@@ -124,6 +125,11 @@ export class NodeRole {
   /** The present incarnation; undefined before the first one. */
   get current(): NodeHandle | undefined {
     return this.#current;
+  }
+
+  /** The newest view that the node has stored. */
+  get view(): View | undefined {
+    return this.#current?.state.seen;
   }
 
   get isServing(): boolean {
@@ -398,10 +404,12 @@ export class NodeRole {
     this.serving$.next(this.isReady);
   }
 
-  #viewSeen({ members, others, records }: View, { id, storeId }: NodeState['self']): void {
+  #viewSeen(view: View, { id, storeId }: NodeState['self']): void {
+    const { members, others, records } = view;
     const { folder } = this.#plan;
     const nodes = [...members, ...others];
     this.#host.handshake.peers.expect(nodes);
+    this.#host.handshake.peers.know(view);
     const known = nodes.filter((m) => m.id === id && m.incarnation > 0);
     if (
       folder.isNew &&

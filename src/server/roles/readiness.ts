@@ -51,6 +51,7 @@ export function standbyChecks(facts: Pick<ReadinessFacts, 'standby'>): readonly 
 
 function whyNoCopy({ id, view, isNodeReady }: ReadinessFacts): string {
   const own = view === undefined ? [] : everyoneIn(view).filter((member) => member.id === id);
+  if (own.some(({ learner }) => learner)) return `${id} is a learner`;
   if (own.some(({ spare, drained }) => spare && !drained))
     return isNodeReady ? '' : `${id} is a replica that is not current`;
   // After a restart the view may still name the former process, while this one reads its store.

@@ -1,7 +1,9 @@
 import {
   BehaviorSubject,
+  EMPTY,
   filter,
   firstValueFrom,
+  merge,
   type Observable,
   of,
   Subscription,
@@ -15,10 +17,11 @@ import { assert } from '../../base/assert.js';
 import { toHex } from '../../base/bytes.js';
 import { every, pause } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
-import { CoordinatorService, type View } from '../../gen/keychaindb/v1/coordinator.js';
+import { CoordinatorService, ServerVote, type View } from '../../gen/keychaindb/v1/coordinator.js';
 import { Succession } from '../../gen/keychaindb/v1/recovery.js';
 import { type DescribeResponse, ServerService } from '../../gen/keychaindb/v1/server.js';
 import type { OfKind } from '../../log/loop/subscribers.js';
+import { awaitsPromotion } from '../../model/view.js';
 import type { Listener } from '../../net/http/endpoint.js';
 import { type HealthCheck, healthRoutes, isServerReady } from '../../net/http/health.js';
 import { bindRoutes } from '../../net/http/route.js';
@@ -43,8 +46,9 @@ import { moveWitness } from '../bootstrap/recovery-stores.js';
 import type { ProxyConfig, ServerConfig } from '../config.js';
 import { type Host, hostOfRole, type ProcessHost } from '../host.js';
 import { type Job, type LifeInput, type Restart, tickMs } from '../life.js';
-import { evolveLife, lifeMetrics, logLife, removalNotice, uneventfulLife } from '../life-events.js';
+import { evolveLife, lifeMetrics, logLife, uneventfulLife } from '../life-events.js';
 import { type Jobs, Life } from '../life-loop.js';
+import { clusterIn, type StoredCluster } from '../stored-cluster.js';
 import { StoreKeeper } from '../stores/keeper.js';
 import { listenForProbes, peerRefusals } from '../waiting.js';
 import { CoordinatorRole, removedExitMs } from './coordinator.js';
@@ -61,7 +65,7 @@ export interface RunningServer {
    * Stays pending if that fails: `exited` has the error.
    */
   readonly ready: Promise<string>;
-  /** Resolves when a server first has its copy and its vote; for a separate role at once. */
+  /** Resolves when a server first has its copy and its vote, or only waits for its promotion; for a separate role at once. */
   readonly joined: Promise<unknown>;
   /**
    * Resolves when all is closed: after `stop`, or because the server is to be started again with a new host. Rejects if the node can't
@@ -106,10 +110,11 @@ class Server {
   readonly #own: Starting;
   readonly #network: LocalNetwork;
   readonly #life: Life;
+  readonly #bootstrap: Bootstrap;
   /** What heartbeats carry. */
   readonly #life$ = new BehaviorSubject(uneventfulLife);
   /** host:port at which the other processes reach this one. */
-  #address: string;
+  #address = '';
   /** host:port for clients; the port is 0 until the kernel has chosen one. */
   #clientAddress: string;
   #coordinators: readonly string[] = [];
@@ -126,8 +131,6 @@ class Server {
   readonly #polls = new Subscription();
   /** Set when the process listens. */
   #stopSteps: ((leaves: boolean) => StopSteps) | undefined;
-  /** Of a server that was removed. */
-  #probes: Promise<Listener> | undefined;
   #onListening: (running: RunningServer) => void = () => undefined;
 
   constructor(own: Starting, network: LocalNetwork) {
@@ -135,10 +138,10 @@ class Server {
     this.#config = own.config;
     this.#host = own.host;
     this.#network = network;
-    this.#address = own.address;
+    this.#bootstrap = new Bootstrap(own);
     this.#clientAddress = own.config.proxy?.listen ?? '';
     own.host.life$.pipe(scan(evolveLife, uneventfulLife)).subscribe(this.#life$);
-    this.#life = new Life(own.isAutomatic, this.#jobs(new Bootstrap(own)), own.host);
+    this.#life = new Life(own.isServer, this.#jobs(this.#bootstrap), own.host);
   }
 
   start(): Promise<RunningServer> {
@@ -157,11 +160,8 @@ class Server {
       replaceVote: () => bootstrap.replaceVote(),
       giveUpVote: ({ why }) => bootstrap.giveUpVote(why),
       foundOrJoin: () => bootstrap.foundOrJoin(),
-      joinAsOrdered: () => bootstrap.joinAsOrdered(),
       openRoles: async () => {
-        const plan = await bootstrap.plan();
-        if (plan === undefined) return { type: 'JoinOrdered' };
-        await this.#openRoles(plan);
+        await this.#openRoles(await bootstrap.plan());
         const running = await this.#listen();
         // In this order, so that no signal comes first.
         this.#life.give({ type: 'Listening' });
@@ -185,13 +185,9 @@ class Server {
         return { type: 'SurveyEnded' };
       },
       closeRoles: (job) => this.#closeRoles(job),
-      stayOut: async () => {
-        const { id, probes } = this.#own;
-        this.#probes = probes && listenForProbes(probes, { text: removalNotice(id) }, this.#host);
-        return this.#probes?.then(() => undefined);
-      },
+      awaitReturn: () => bootstrap.awaitReturn(this.#stopSteps && this.#lastKnown()),
       closeProbes: async () => {
-        await (await this.#probes)?.close();
+        await bootstrap.closeProbes();
         return { type: 'Closed' };
       },
     };
@@ -200,7 +196,8 @@ class Server {
   /** Each role may dial the ones before it at once. */
   async #openRoles(plan: Plan): Promise<void> {
     const network = this.#network;
-    const { id, address, config, keeper, wantsSpare } = this.#own;
+    const { id, address, config, keeper, wantsSpare, isServer } = this.#own;
+    this.#address = address;
     if (plan.coordinator !== undefined)
       await this.#startCoordinator(plan.coordinator, config.node && (plan.node?.id ?? id));
     if (config.coordinator !== undefined) network.offer(address, this.#coordinator?.methods ?? []);
@@ -217,14 +214,26 @@ class Server {
         accepts: this.#accepts,
         keeper,
         life: () => (this.#life$.value === uneventfulLife ? undefined : this.#life$.value),
+        vote: () => this.#vote,
         restart: (restart) => this.#restart(restart),
       };
-      this.#awaitsVote$.next(this.#own.isAutomatic && !plan.coordinator && !ofNode.spare);
+      this.#awaitsVote$.next(isServer && !plan.coordinator && !ofNode.spare);
       const node = this.#openNode(ofNode, plan.stored?.view, this.#hostOf('node', folder.id));
       network.offer(address, node.methods);
     }
     if (config.witness !== undefined) this.#openWitness();
     if (config.proxy !== undefined) this.#openProxy(config.proxy, this.#hostOf('proxy', id));
+  }
+
+  get #vote(): ServerVote | undefined {
+    if (this.#coordinator !== undefined) return ServerVote.HELD;
+    return this.#awaitsVote$.value ? ServerVote.AWAITED : undefined;
+  }
+
+  #lastKnown(): StoredCluster {
+    const coordinators = [...new Set([...this.#coordinators, ...(this.#node?.announced ?? [])])];
+    const contact = { clusterId: this.#host.handshake.cluster.hex, coordinators };
+    return clusterIn(this.#node?.view, this.#own.id, contact);
   }
 
   #hostOf(role: Parameters<typeof hostOfRole>[1], id: string): Host {
@@ -384,10 +393,19 @@ class Server {
             ([{ status }]) => status === 'fulfilled' && resolve(served),
           ),
       ),
-      joined: firstValueFrom(serverChecks$.pipe(filter(isServerReady))),
+      joined: firstValueFrom(merge(serverChecks$.pipe(filter(isServerReady)), this.#isLearning$)),
       exited: Promise.all([this.#life.ended, running]).then(([how]) => how),
       stop: ({ leaves }) => this.#life.give({ type: 'Signalled', leaves }),
     };
+  }
+
+  /** Emits when a learner has its copy. Installers promote it only after its service has started. */
+  get #isLearning$(): Observable<unknown> {
+    const node = this.#node;
+    if (node === undefined) return EMPTY;
+    return node.serving$.pipe(
+      filter((isCurrent) => isCurrent && awaitsPromotion(node.view, node.id)),
+    );
   }
 
   #restart(restart: Restart): void {
@@ -396,7 +414,7 @@ class Server {
 
   #runningJoin(): RunningJoin {
     const [node, coordinator] = [this.#node ?? this.#witness, this.#coordinator];
-    assert(node !== undefined, 'only a server has --cluster');
+    assert(node !== undefined, 'only a server joins');
     const isStopping = (): boolean => !['joining', 'voteless'].includes(this.#life.phase);
     const roles = { node, coordinator, coordinators: this.#coordinators, isStopping };
     this.#join ??= new RunningJoin(this.#own, roles);
@@ -409,6 +427,9 @@ class Server {
     const tick = (): void => {
       const others = this.#node?.current?.view?.others.length ?? 0;
       this.#life.give({ type: 'Ticked', hearsCluster: recovery.hearsCluster, others });
+      // A server with a vote stays until the group has removed that, too.
+      if (!this.#coordinator && this.#bootstrap.isKeptOut(this.#node?.view))
+        this.#restart({ type: 'removed' });
     };
     this.#polls.add(every(this.#host.clock, tickMs, tick));
   }
@@ -419,8 +440,9 @@ class Server {
     await this.#stopInOrder(this.#stopSteps(leaves));
     const own = this.#own;
     if (restart?.type === 'voteAdded') await storeVote(own, restart.name);
-    if (restart?.type === 'voteLost' && restart.cause === 'removed')
-      await own.keeper.resetVote(own.dirs.coordinator);
+    const isVoteRemoved =
+      restart?.type === 'voteLost' ? restart.cause === 'removed' : restart?.type === 'removed';
+    if (isVoteRemoved && this.#coordinator) await own.keeper.resetVote(own.dirs.coordinator);
     if (restart?.type === 'copyRestored') await this.#node?.restore(restart.copy);
     if (restart?.type === 'recovered' && restart.unstored) await moveWitness(own, restart.unstored);
     return { type: 'Closed' };
@@ -456,7 +478,7 @@ class Server {
       address: peers.listen,
       flag: this.#own.probes === undefined ? '--listen' : '--peer-listen',
       methods: [
-        // A server without a coordinator passes questions about the cluster on, so that every server can be named in --join.
+        // A server without a coordinator passes questions about the cluster on, so that every server can be named in a list.
         ...(coordinator?.methods ?? (proxy === undefined ? [] : relayedToPeers(proxy))),
         ...(this.#witness && !coordinator ? peerRefusals(this.#config.id, () => undefined) : []),
         meetMethod(this.#own, (request) => this.#rivals?.called(request)),
@@ -474,7 +496,7 @@ class Server {
       cluster: () => this.#host.handshake.cluster.id,
       ...(proxy === undefined && { http: { routes } }),
     });
-    if (proxy === undefined) this.#address = peers.advertise ?? listener.address;
+    if (!this.#own.isServer) this.#address = peers.advertise ?? listener.address;
     this.#host.handshake.advertise(this.#address);
     (node?.serving$ ?? coordinator?.hasLeader$)?.subscribe(listener.serving);
     return listener;

@@ -1,4 +1,4 @@
-import { distinctUntilChanged, map, merge, NEVER, type Observable, of } from 'rxjs';
+import { map, merge, NEVER, type Observable, of } from 'rxjs';
 import type { HealthCheck } from '../../net/http/health.js';
 import { isVoter } from '../../raft/group.js';
 import type { Intent } from '../bootstrap/intent.js';
@@ -8,12 +8,11 @@ import type { CoordinatorRole } from './coordinator.js';
 /** V1: what stands in the place of the node in a witness. */
 export class WitnessRole {
   readonly id: string;
-  /** The view lists this witness. */
-  readonly serving$: Observable<boolean>;
   /** Emits at once, and whenever a check may have changed. Never completes. */
   readonly checks$: Observable<readonly HealthCheck[]>;
   /** It joins until it has a vote, so it never looks for a free one later. */
   readonly isFullMember = false;
+  readonly view = undefined;
   readonly announced: readonly string[] = [];
   readonly #own: Intent;
   readonly #coordinator: CoordinatorRole | undefined;
@@ -24,10 +23,6 @@ export class WitnessRole {
     this.#own = own;
     this.#coordinator = coordinator;
     const changes$: Observable<unknown> = coordinator?.raft.status$ ?? of(0);
-    this.serving$ = changes$.pipe(
-      map(() => this.#isListed),
-      distinctUntilChanged(),
-    );
     this.checks$ = merge(changes$, NEVER).pipe(map(this.checks));
   }
 

@@ -1,7 +1,6 @@
 import t from 'tap';
 import { logBoundsDefault } from '../../../src/chain/protocol/limits.js';
 import { metaKey } from '../../../src/log/engine/keys.js';
-import { removeServer } from '../../../src/rpc/retry/remove-server.js';
 import { transitions } from '../../../src/server/life.js';
 import { Coverage } from '../../../tools/lab/sim/coverage.js';
 import { ErringOperator } from '../../../tools/lab/sim/erring-operator.js';
@@ -64,11 +63,14 @@ story('a server stops, is removed, and returns', {}, async (world) => {
   stop();
   await stopped();
   await complete(world);
-  await world.done('s3 is removed', removeServer(world.operator(), 's3', 3_000));
+  await world.done('s3 is removed', world.operator().removeServer('s3', 3_000));
   await takes(world, 'its roles are closed after its removal');
   stop();
   await stopped();
   world.start(s3);
+  await takes(world, 'its stored view keeps it out');
+  world.histories.newest.changes.asksToAdd('s3');
+  await world.done('s3 may join', world.operator().readmitMember({ id: 's3' }, 3_000));
   s3.host?.life$.subscribe((event) => {
     if (event.type === 'PhaseChanged' && event.to === 'restarting') stop();
   });
@@ -96,7 +98,13 @@ story('the only server loses its vote', { servers: { count: 1 } }, async (world)
   await takes(world, 'no repair of a store is safe');
 });
 
-story('a server joins with --join', { servers: { count: 2, founders: 1 }, isListed: false }, begin);
+story(
+  'an installer adds a learner',
+  { servers: { count: 2, founders: 1 }, hasEtcdFlags: true },
+  begin,
+);
+
+story('separate roles begin', { nodes: 1, coordinators: 1, proxies: 1 }, begin);
 
 story(
   'a founder inspects its directory again after a restore',
@@ -106,7 +114,7 @@ story(
     const verdicts = [{ wait: 'the archive is away' }, 'restored'] as const;
     let asked = 0;
     const beforeFounding = async () => verdicts[asked++] ?? 'found';
-    s1.flags = { origin: { cluster: new Map([['s1', s1.address]]), beforeFounding } };
+    s1.flags = { coordinator: { beforeFounding } };
     await complete(world);
   },
 );

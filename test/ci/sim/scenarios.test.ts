@@ -96,7 +96,7 @@ scenario(
 
 scenario(
   'a server joins while the cluster is being founded',
-  new Script(seed, { servers: { count: 4, founders: 3 }, isListed: false }),
+  new Script(seed, { servers: { count: 4, founders: 3 }, hasEtcdFlags: true }),
   async (world, t) => {
     const [s1, s4] = [world.named('s1'), world.named('s4')];
     for (const id of ['s2', 's3']) world.network.cut('s1', id);

@@ -40,7 +40,8 @@ t.test('a recovered cluster names its parent and its fork', async (t) => {
   const world = new Script(1, { archive, compaction: {} });
   await world.begin();
   await world.done('the first timeline is written', archive.caughtUp(world));
-  await new LostQuorum(world, world.clients).strike();
+  // A survivor that is behind the archive is refused.
+  await new LostQuorum(world, world.clients).strike({ mayLag: false });
   const timelines = () => listTimelines(archive.reader());
   await world.until('the second timeline is written', async () => (await timelines()).length === 2);
   const all = await timelines();

@@ -89,6 +89,7 @@ const asked: Readonly<Record<string, (verbs: ClusterVerbs, ms: number) => Promis
   addMember: (verbs, ms) =>
     verbs.addMember({ id: 'n1', address: 'a:1', expectedEpoch: 0, spare: false }, ms),
   removeMember: (verbs, ms) => verbs.removeMember({ id: 'n1', expectedEpoch: 0 }, ms),
+  readmitMember: (verbs, ms) => verbs.readmitMember({ id: 'n1' }, ms),
   drainMember: (verbs, ms) => verbs.drainMember({ id: 'n1', expectedEpoch: 0 }, ms),
   reorderChain: (verbs, ms) => verbs.reorderChain({ ids: ['n1'], expectedEpoch: 0 }, ms),
   recoverChain: (verbs, ms) =>

@@ -42,7 +42,7 @@ export class FuzzedCluster {
     await once(this.#sink.listen(0, '127.0.0.1'), 'listening');
     lab.named('workers').flags = ['--workers', '2'];
     const peers = lab.ids.map((id) => lab.peer(id)).join();
-    await lab.addServer('replica', { group: [`--join=${peers}`], flags: ['--spare'] });
+    await lab.addServer('replica', { flags: ['--spare'] });
     await lab.addRole('proxy', 'proxy', { group: [`--coordinators=${peers}`] });
     await lab.launch();
     for (const { id, grpc } of lab.processes) this.#transports.set(id, new Transports(grpc));

@@ -89,7 +89,7 @@ export interface ServersOptions {
   /** The first servers are s1, s2 … unless `ids` names them. By default three. */
   readonly count?: number;
   readonly ids?: readonly string[];
-  /** With the older flag, later servers get --join and lost disks --replace. Releases before 0.4.0 need it. */
+  /** With etcd's flag, later servers also get `--initial-cluster-state=existing`. Releases before 0.4.0 need it. */
   readonly founding?: '--cluster' | '--initial-cluster';
   /** For each of the first servers. */
   readonly placeOf?: (id: string) => NewServer;
@@ -296,11 +296,9 @@ export class Lab {
       }
     }
     const others = this.ids.filter((other) => other !== id);
-    const joins =
-      this.#founding === '--cluster'
-        ? `--cluster=${[...others.map((other) => `${other}=${this.peer(other)}`), `${id}=${advertised}`]}`
-        : `--join=${others.map((other) => this.peer(other))}`;
-    const extras = { group: [joins], ...given };
+    const list = [...others.map((other) => `${other}=${this.peer(other)}`), `${id}=${advertised}`];
+    const state = this.#founding === '--cluster' ? [] : ['--initial-cluster-state=existing'];
+    const extras = { group: [`${this.#founding}=${list}`, ...state], ...given };
     this.add(
       { ...extras, role: 'server', id, grpc, http: grpc, peer, relay, dataDir, argv, pid: 0 },
       [id],
@@ -526,18 +524,6 @@ export class Lab {
       };
       await until(`${id} is ready`, isReady, launchMs);
     }
-  }
-
-  /** The disk of a process is lost. Without --cluster, a server must be told to take its own place again: its vote is lost, too. */
-  replaces(id: string): void {
-    const process_ = this.named(id);
-    const { role, argv, group = [] } = process_;
-    if (
-      role !== 'server' ||
-      [...argv, ...group].some((word) => /^--(cluster|replace)\b/.test(word))
-    )
-      return;
-    process_.argv = [...argv, '--replace', id];
   }
 
   /** Takes over a process that was started elsewhere: `stop` ends it too. */

@@ -63,7 +63,6 @@ export async function membersOf(lab: Lab): Promise<readonly LabProcess[]> {
 /** Kills a member and deletes its data. At its next start it joins as a new member. */
 export async function replaceMember(lab: Lab, server: LabProcess): Promise<void> {
   if (lab.product === 'etcd') await replaceInEtcd(lab, server);
-  else lab.replaces(server.id);
   await lab.wipe(server.id);
 }
 

@@ -197,7 +197,6 @@ export class ArchiveLife {
     const { archive } = this;
     const options = {
       servers: { count },
-      isListed: true,
       timing: timingDefault,
       drift: 0,
       compaction: {},

@@ -1,6 +1,7 @@
 import { KeychainError } from '../../../src/base/errors.js';
 import { type Timing, timingDefault } from '../../../src/base/timing.js';
 import { afterEviction } from '../../../src/coordinator/detector/limits.js';
+import type { Operator } from '../../../src/coordinator/operator.js';
 import { WatchService } from '../../../src/gen/etcdserverpb/watch.js';
 import {
   ChainService,
@@ -30,6 +31,7 @@ import { networkOf, simHost } from './host.js';
 import { LastCopies } from './last-copies.js';
 import type { Place, PlaceKind } from './machine.js';
 import { Disk, Machine, type MachineOptions, serverRoles } from './machine.js';
+import { Installer } from './member-calls.js';
 import { Network } from './network.js';
 import { ProcessObserver } from './observer.js';
 import { SimProcess } from './process.js';
@@ -108,6 +110,7 @@ export class SimCluster {
   token: string | undefined;
   readonly #options: ClusterOptions;
   readonly #flags: Flags;
+  #installer: Installer | undefined;
 
   constructor(options: ClusterOptions) {
     this.#options = options;
@@ -245,7 +248,28 @@ export class SimCluster {
     return work;
   }
 
+  get installer(): Installer {
+    this.#installer ??= new Installer(this, this.random.fork());
+    return this.#installer;
+  }
+
+  /** Is an installer adding or removing this server? Then no other operator does. */
+  isInstalling(machine?: Named): boolean {
+    const busy = [...(this.#installer?.busy ?? [])];
+    return busy.some(({ id }) => machine === undefined || id === machine.id);
+  }
+
+  /** `member add`. A refusal is ignored. */
+  addMember(operator: Operator, { id, address }: Machine, spare: boolean): void {
+    if (this.isInstalling({ id })) return;
+    this.histories.newest.changes.asksToAdd(id);
+    operator.addMember({ id, address, spare, expectedEpoch: 0 }, 1_000).catch(() => undefined);
+  }
+
   startAll(): void {
+    const { servers, hasEtcdFlags } = this.#options;
+    if (hasEtcdFlags && this.#installer === undefined && servers?.founders !== undefined)
+      this.installer.grow(this.machines.filter(({ isSpare }) => !isSpare).slice(servers.founders));
     for (const machine of this.machines) this.start(machine);
     this.#configure();
   }
@@ -269,7 +293,7 @@ export class SimCluster {
   /** Does nothing if the machine runs. */
   start({ id }: Named): void {
     const machine = this.named(id);
-    if (!machine.isUp) this.#launch(machine);
+    if (!machine.isUp && !this.#installer?.unannounced.has(machine)) this.#launch(machine);
   }
 
   #launch(machine: Machine): void {
@@ -364,8 +388,7 @@ export class SimCluster {
       ({ disk, fileSystem }) => disk?.isFailing === true || fileSystem.isCauseOf(error),
     );
     // Too few of the others run for a replacement.
-    const waitsForOthers =
-      (machine.replaces && reason === 'LAST_MAJORITY') || machine.halt === 'lastCoordinator';
+    const waitsForOthers = machine.halt === 'lastCoordinator';
     const coordinator = machine.role('coordinator');
     this.crash(machine, false);
     if (error instanceof CheckFailure) this.fail(error);

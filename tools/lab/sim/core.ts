@@ -1,7 +1,14 @@
 import { equalBytes } from '../../../src/base/bytes.js';
 import { isSuspect } from '../../../src/chain/protocol/disputes.js';
 import { type Member, MemberState, type View } from '../../../src/gen/keychaindb/v1/coordinator.js';
-import { isShort, mayEnter, servingOf, sparesOf } from '../../../src/model/view.js';
+import {
+  isShort,
+  kindOf,
+  mayEnter,
+  removedIn,
+  servingOf,
+  sparesOf,
+} from '../../../src/model/view.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import type { SimCluster } from './cluster.js';
 import { checkDefaultMinimum } from './copies.js';
@@ -123,6 +130,8 @@ export class Core {
     const view = this.#cluster.ghost.decided;
     const { nodes } = this;
     if (view === undefined || isShort(view)) return false;
+    if (view.others.some((m) => m.learner && nodes.includes(m.id))) return false;
+    if (nodes.some((id) => this.#cluster.isInstalling({ id }))) return false;
     const { members } = view;
     const stays = (m: Member): boolean => m.state === MemberState.SERVING && m.leaving !== true;
     if (!members.every((m) => stays(m) && nodes.includes(m.id))) return false;
@@ -193,20 +202,22 @@ export class Core {
         .catch(() => undefined);
     // Without a length no spare begins a chain.
     const keepsLength = this.#cluster.hasSpares && view.members.length > 0;
-    if (!keepsLength && view.length !== lengthMost && all.some((m) => m.spare)) {
+    if (!keepsLength && view.length !== lengthMost && all.some((m) => m.spare && !m.learner)) {
       const length = { length: lengthMost, expectedEpoch: 0 };
       leader.coordinator.operator.setChainLength(length, 1_000).catch(() => undefined);
     }
-    if (!this.#cluster.hasSpares && !all.every((m) => mayEnter(view, m))) {
+    if (!this.#cluster.hasSpares && !all.every((m) => m.learner || mayEnter(view, m))) {
       const anyZone = { zones: [], expectedEpoch: 0 };
       leader.coordinator.operator.setChainZones(anyZone, 1_000).catch(() => undefined);
     }
     for (const id of this.nodes) {
       const known = all.find((m) => m.id === id);
       if (known !== undefined && !known.drained && known.leaving !== true) continue;
-      const { address, isSpare } = this.#cluster.named(id);
-      const added = { id, address, spare: known?.spare ?? isSpare, expectedEpoch: 0 };
-      leader.coordinator.operator.addMember(added, 1_000).catch(() => undefined);
+      const machine = this.#cluster.named(id);
+      const isReplica = known === undefined ? machine.isSpare : kindOf(known) === 'replica';
+      // A new server needs no command.
+      if (known !== undefined || !machine.isServer || removedIn(view).some((m) => m.id === id))
+        this.#cluster.addMember(leader.coordinator.operator, machine, isReplica);
     }
   }
 }

@@ -57,6 +57,7 @@ import {
   allMove,
   allStop,
   anyDiskLost,
+  changeInterrupted,
   diskLostInIsolation,
   diskReturns,
   listGrows,
@@ -87,8 +88,9 @@ export interface PlannedFault {
   readonly seed: number;
 }
 
-/** Servers with `--cluster`; servers with `--initial-cluster`, `--join` and `--replace`; or a machine for each role. */
-export type Topology = '--cluster' | 'older flags' | 'separate roles';
+/** Servers with `--cluster`; founders with etcd's flags; one such founder, to which an installer adds learners; or a machine for each role. */
+export const topologies = ['--cluster', "etcd's flags", 'learners', 'separate roles'] as const;
+export type Topology = (typeof topologies)[number];
 
 /** A run takes each kind of a mix with this chance (swarm testing), and begins a fault every so many milliseconds on average. */
 const mixes = {
@@ -116,11 +118,12 @@ interface Row extends Partial<Record<Mix, number>> {
   readonly not?: Exclusions;
 }
 
-const forRoles = (why: string): Exclusions => ({ '--cluster': why, 'older flags': why });
-const needsList: Exclusions = {
-  'older flags': 'an operator would have to choose other flags',
-  'separate roles': 'they have no list of servers',
-};
+const forRoles = (why: string): Exclusions => ({
+  '--cluster': why,
+  "etcd's flags": why,
+  learners: why,
+});
+const needsList: Exclusions = { 'separate roles': 'they have no list of servers' };
 
 /** Every kind of fault. */
 const faults = {
@@ -224,7 +227,8 @@ const faults = {
   'addresses swapped': { begin: addressesSwapped, founding: 1, not: needsList },
   'all move': { begin: allMove, founding: 1, not: needsList },
   'list grows': { begin: listGrows, founding: 1, not: needsList },
-  'server removed': { begin: serverRemoved, founding: 1, not: needsList },
+  'server removed': { begin: serverRemoved, usual: 2, founding: 1, not: needsList },
+  'change interrupted': { begin: changeInterrupted, usual: 2, not: needsList },
 } as const satisfies Readonly<Record<string, Row>>;
 
 export type FaultKind = keyof typeof faults;

@@ -2,9 +2,11 @@ import type { Timing } from '../../../src/base/timing.js';
 import { type ComparePace, comparePaceDefault } from '../../../src/chain/protocol/comparison.js';
 import { logBoundsDefault } from '../../../src/chain/protocol/limits.js';
 import type { CompactionOptions } from '../../../src/chain/store/compaction.js';
+import { type ListFlags, placementOf } from '../../../src/cmd/flags/cluster-list.js';
 import type { OperationLimits } from '../../../src/model/operations/limits.js';
+import { nodesOf } from '../../../src/model/view.js';
 import { noPages } from '../../../src/net/http/web-pages.js';
-import type { CoordinatorConfig, ServerConfig } from '../../../src/server/config.js';
+import type { ServerConfig } from '../../../src/server/config.js';
 import type { Layout } from '../base/layouts.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import type { SimArchive } from './archive.js';
@@ -29,10 +31,12 @@ export interface ClusterOptions {
   readonly proxies?: number;
   /** If set, the cluster consists of this many servers, of which `founders` (by default all) found it. The numbers of roles don't count then. */
   readonly servers?: { readonly count: number; readonly founders?: number } | undefined;
-  /** The servers start with --cluster, in place of --initial-cluster, --join and --replace. */
-  readonly isListed?: boolean;
+  /** The servers start with etcd's flags in place of --cluster. An operator adds those that are no founders as learners, and promotes them. */
+  readonly hasEtcdFlags?: boolean;
+  /** At a restart a server may get a list of itself alone, or none. */
+  readonly variesLists?: boolean;
   readonly spares?: SpareOptions | undefined;
-  /** With `servers` and `isListed`: it names the machines, in place of `servers.count`. An operator makes its settings at the start. */
+  /** With `servers`: it names the machines, in place of `servers.count`. An operator makes its settings at the start. */
   readonly layout?: Layout | undefined;
   /** An operator runs `chain min-copies` at the start. */
   readonly minCopies?: number;
@@ -113,8 +117,12 @@ export class Flags {
     const { random } = process;
     const { id, address, flags, isSpare, zone } = machine;
     const { progressNotifyMs } = this.#options;
+    const placement = machine.isServer ? placementOf(this.#listFlags(machine, process)) : undefined;
+    const origin = placement
+      ? { cluster: placement.cluster }
+      : { initialCluster: listOf(cluster.of('coordinator').map((each) => each.machine)) };
     const roles = {
-      coordinator: { ...this.#raftLimits, ...this.#originOf(machine), dataDir: id },
+      coordinator: { ...this.#raftLimits, ...origin, ...flags.coordinator, dataDir: id },
       node: {
         ...this.#sessionSilence,
         dataDir: id,
@@ -137,7 +145,7 @@ export class Flags {
       },
     };
     const own = { id, timing: cluster.timing, recordLevel: cluster.programs.levelOf(id) };
-    const peers = { listen: address, advertise: flags.advertise ?? address };
+    const peers = { advertise: address, ...placement?.peers, listen: address };
     if (machine.isWitness)
       return { ...own, peers, coordinator: roles.coordinator, witness: { zone } };
     if (machine.isServer) return { ...own, peers, ...roles };
@@ -150,24 +158,35 @@ export class Flags {
     };
   }
 
-  /** --cluster; or --initial-cluster or --join, with --replace after the loss of the disk. */
-  #originOf(machine: Machine): Omit<CoordinatorConfig, 'dataDir'> {
-    if (machine.flags.origin !== undefined) return machine.flags.origin;
-    const { servers, isListed } = this.#options;
+  #listFlags(machine: Machine, { random }: SimProcess): ListFlags {
+    const { id, address, flags } = machine;
+    const { servers, hasEtcdFlags } = this.#options;
     const all = this.#cluster.of('coordinator').map((place) => place.machine);
     const members = all.filter(({ isSpare }) => !isSpare);
     const founders = members.slice(0, servers?.founders);
-    // The command of a sole founder names no other server, so its replacement needs another one.
+    // The list of a sole founder names no other server, so an operator gives its replacement another one.
     const isAlone = machine.replaces && founders.every((each) => each === machine);
     const founds = founders.includes(machine) && !isAlone;
-    if (isListed) {
-      const { names } = machine.flags;
-      const named = names && all.filter(({ id }) => names.includes(id));
-      return { cluster: listOf(named ?? (founds ? founders : members)) };
+    const named = flags.names && all.filter((each) => flags.names?.includes(each.id));
+    let list: ListFlags['cluster'] = listOf(named ?? (founds ? founders : members));
+    const own = { id, peerListen: address, advertise: flags.advertise };
+    // S2: kubeadm's upgrade lists only the server itself, and etcd's manual lets the list go.
+    if (this.#options.variesLists && this.#knowsItsCluster(machine)) {
+      list = random.pick([list, list, listOf([machine]), undefined]);
+      if (list === undefined) return { id, peerListen: '0.0.0.0:1' };
     }
-    const replace = machine.replaces ? machine.id : undefined;
-    if (founds) return { initialCluster: listOf(founders), replace };
-    return { join: [...listOf(isAlone ? all : founders).values()], replace };
+    if (!hasEtcdFlags) return { ...own, cluster: list };
+    return { ...own, initialCluster: list, initialClusterState: founds ? 'new' : 'existing' };
+  }
+
+  /** Has it stored the present addresses of all servers, on a disk that has lost nothing since? */
+  #knowsItsCluster(machine: Machine): boolean {
+    const { seenAt, roles } = machine;
+    const servers = this.#cluster.of('node').map((place) => place.machine);
+    const isIntact = roles.every((p) => p.disk && !p.needsRefill && !p.older && !p.rotten);
+    const isKnown = (each: Machine): boolean =>
+      nodesOf(seenAt).some(({ id, address }) => id === each.id && address === each.address);
+    return isIntact && !machine.hasForgotten && servers.every(isKnown);
   }
 }
 

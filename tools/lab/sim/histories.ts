@@ -4,6 +4,7 @@ import type { Coverage } from './coverage.js';
 import { Ghost } from './ghost.js';
 import { LastStore } from './last-store.js';
 import type { Disk, Machine } from './machine.js';
+import { MemberChanges } from './member-checks.js';
 import { RaftWatch } from './raft-watch.js';
 
 /** What the checkers know of one cluster id (R34). */
@@ -14,6 +15,7 @@ export class History {
   readonly committed = new CommittedChanges(() => this.ghost.log());
   readonly raftWatch = new RaftWatch();
   readonly lastStore = new LastStore();
+  readonly changes = new MemberChanges();
   /** The disk of each coordinator id, and of each store id of a node in hex. */
   readonly disks = new Map<string, Disk>();
   /** The cluster that was founded. This one is that cluster, or was recovered from it. */

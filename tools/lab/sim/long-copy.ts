@@ -1,5 +1,4 @@
 import { isShort, nodesOf, servingOf } from '../../../src/model/view.js';
-import { removeServer } from '../../../src/rpc/retry/remove-server.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import type { SimCluster } from './cluster.js';
 import { isComplete } from './founding.js';
@@ -26,7 +25,7 @@ export const slowCopy: Fault = (weather, random) => {
 export const copyCauses = ['added', 'replaced'] as const;
 export const copyEvents = ['restarts', 'cannot be dialled', 'fails', 'is removed'] as const;
 
-/** For a complete cluster of servers with `--cluster`. It leaves servers down, and the copy slow. */
+/** For a complete cluster of servers. It leaves servers down, and the copy slow. */
 export async function strikeDuringCopy(
   cluster: SimCluster,
   random: SeededRandom,
@@ -58,8 +57,6 @@ export async function strikeDuringCopy(
   await cluster.until('a majority with the data does not wait for a copy', goesOn, { withinMs });
   const isCopying = !servingOf(cluster.ghost.decided).some(({ id }) => id === copier.id);
   if (isCopying) cluster.coverage.count('written beside a long copy');
-  // A server that was removed joins again at its next start.
-  if (event === 'is removed') cluster.restart(victim, false);
 }
 
 async function strike(
@@ -70,7 +67,10 @@ async function strike(
 ): Promise<void> {
   if (event === 'is removed') {
     // The cluster refuses if too few copies would be left.
-    const removal = removeServer(cluster.operator(), victim.id, 2_000).catch(() => undefined);
+    const removal = cluster
+      .operator()
+      .removeServer(victim.id, 2_000)
+      .catch(() => undefined);
     return cluster.done('the removal is decided', removal);
   }
   cluster.crash(victim, random.chance(0.5));

@@ -35,7 +35,7 @@ export class LostQuorum {
   }
 
   /** Loses a quorum, recovers, and brings the lost servers back. Does nothing if no undamaged server would survive. */
-  async strike(): Promise<void> {
+  async strike({ mayLag = true } = {}): Promise<void> {
     const cluster = this.#cluster;
     const { random, machines } = cluster;
     await this.bringBack([]);
@@ -46,7 +46,7 @@ export class LostQuorum {
     const refusal = await this.ask(random.pick(servers));
     check(refusal instanceof KeychainError, 'recovery', 'a cluster with a quorum is not recovered');
     const former = cluster.histories.newest;
-    const hasAll = await this.#lose(lost, survivors);
+    const hasAll = await this.#lose(lost, survivors, mayLag);
     if (!hasAll) {
       await this.#clients.disconnect();
       // Servers with writes from about the time of a recovery rightly wait for an operator: `recoversWrongSide` checks that.
@@ -61,7 +61,10 @@ export class LostQuorum {
     check(cluster.ghost.givenUp === 0 || !hasAll, 'recovery', 'a serving copy loses no commit');
     // An empty server knows only the servers in its flags, and these name no replica.
     const emptied = lost.filter(() => !kept.isSpare && random.chance(0.3));
-    for (const machine of emptied) cluster.changeDisk(machine);
+    for (const machine of emptied) {
+      cluster.changeDisk(machine);
+      machine.replaces = true;
+    }
     await this.bringBack(lost);
     this.#cutChance = 0;
     if (!hasAll) this.#clients.start();
@@ -145,10 +148,10 @@ export class LostQuorum {
   }
 
   /** True: a survivor has served until the loss. */
-  async #lose(lost: readonly Machine[], survivors: readonly Machine[]): Promise<boolean> {
+  async #lose(lost: readonly Machine[], survivors: readonly Machine[], mayLag: boolean): Promise<boolean> {
     const cluster = this.#cluster;
     const { random } = cluster;
-    if (random.chance(0.5)) {
+    if (random.chance(0.5) && mayLag) {
       // This survivor falls behind, and does not learn of its eviction.
       cluster.crash(random.pick(survivors), true);
       await cluster.pass(2_500);

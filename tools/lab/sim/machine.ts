@@ -1,5 +1,6 @@
 import type { NodeHandle } from '../../../src/chain/runtime.js';
 import type { CoordinatorHandle } from '../../../src/coordinator/runtime.js';
+import type { View } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import type { EventLog } from '../../../src/log/event-log.js';
 import type { Records } from '../../../src/log/records.js';
 import type { RaftHandle } from '../../../src/raft/runtime.js';
@@ -52,10 +53,12 @@ export class Machine {
   flags: {
     readonly names?: readonly string[];
     readonly advertise?: string;
-    readonly origin?: Omit<CoordinatorConfig, 'dataDir'>;
+    readonly coordinator?: Omit<CoordinatorConfig, 'dataDir'>;
   } = {};
-  /** It has lost its disk, and so starts with --replace unless it has --cluster. */
+  /** It has lost its disk, so its list must name other servers. */
   replaces = false;
+  /** The newest view on its disk. */
+  seenAt: View | undefined;
   disk = new Disk();
   /** The disk before the last change. */
   formerDisk: Disk | undefined;
@@ -165,6 +168,7 @@ export class Machine {
       role.needsRefill = true;
       role.rotten = false;
     }
+    this.seenAt = undefined;
     this.formerDisk = this.disk;
     this.disk = disk;
   }

@@ -183,6 +183,7 @@ export class ProcessObserver implements RoleObserver {
       this.#cluster.programs.checkView(view, this.#cluster.of('coordinator'));
       history.id ||= toHex(view.clusterId);
       history.lastStore.followView(history.ghost.decided, view, raft.state.applied);
+      history.changes.checkView(history.ghost.decided, view);
       history.ghost.decide(view);
       const members = view.members.map((m) => `${m.id}:${m.state}`).join(' ');
       const evictions = coordinator.evictionsOf(view);
@@ -279,6 +280,7 @@ export class ProcessObserver implements RoleObserver {
         place.needsRefill = false;
         this.#machine.hasForgotten = false;
       }
+      if (event.type === 'ViewSeen' && !process.isDead) this.#machine.seenAt = event.view;
       if (event.type === 'ReplicaCaughtUp' && this.#machine.isSpare)
         this.#machine.hasForgotten = false;
       if (event.type === 'ReplicaCaughtUp') this.#surplusCaughtUp(place, node);

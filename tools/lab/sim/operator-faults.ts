@@ -3,25 +3,34 @@ import type { CoordinatorHandle } from '../../../src/coordinator/runtime.js';
 import { MemberState } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import { isFragile } from './bearable-losses.js';
+import type { Machine } from './machine.js';
 import type { Fault, Weather } from './weather.js';
 
-/** An operator removes a member and adds it again. */
+/** An operator removes a member, with the vote of its server, and adds it again. */
 export const removeAndAdd: Fault = (weather, random) => {
-  const { cluster } = weather;
-  const up = cluster.of('coordinator').filter((place) => place.coordinator !== undefined);
-  if (up.length === 0) return;
-  const { coordinator } = random.pick(up);
-  const { id, address, isSpare } = random.pick(cluster.of('node')).machine;
-  weather.did('operator removes and adds', 'operator', `removes ${id}`);
-  const ignore = (): void => undefined;
+  const { machine } = random.pick(weather.cluster.of('node'));
+  weather.did('operator removes and adds', 'operator', `removes ${machine.id}`);
   const after = random.between(0, 2_000);
-  coordinator?.operator.removeMember({ id, expectedEpoch: 0 }, 1_000).then(() => {
-    cluster.schedule.after(after, () => {
-      const added = { id, address, spare: isSpare, expectedEpoch: 0 };
-      coordinator.operator.addMember(added, 1_000).catch(ignore);
-    });
-  }, ignore);
+  removeThenAdd(weather, random, machine, { after, spare: machine.isSpare });
 };
+
+function removeThenAdd(
+  weather: Weather,
+  random: SeededRandom,
+  machine: Machine,
+  { after, spare }: { readonly after: number; readonly spare: boolean },
+): void {
+  const { cluster } = weather;
+  if (cluster.isInstalling(machine)) return;
+  const add = (): void => {
+    const coordinator = asked(weather, random);
+    if (coordinator !== undefined) cluster.addMember(coordinator.operator, machine, spare);
+  };
+  cluster
+    .operator()
+    .removeServer(machine.id, 1_000)
+    .then(() => cluster.schedule.after(after, add), refused);
+}
 
 /** A coordinator that an operator may ask; it need not lead. */
 export function asked({ cluster }: Weather, random: SeededRandom): CoordinatorHandle | undefined {
@@ -34,16 +43,14 @@ const refused = (): void => undefined;
 /** An operator drains a node, and adds it again later, or doesn't. */
 export const drain: Fault = (weather, random) => {
   const { cluster } = weather;
-  const { id, address, isSpare } = random.pick(cluster.of('node')).machine;
+  const { machine } = random.pick(cluster.of('node'));
+  const { id, isSpare } = machine;
   weather.did('operator drains', 'operator', `drains ${id}`);
   const coordinator = asked(weather, random);
   const after = random.chance(0.7) ? random.between(0, 2_000) : undefined;
   coordinator?.operator.drainMember({ id, expectedEpoch: 0 }, 1_000).then(() => {
     if (after === undefined) return;
-    cluster.schedule.after(after, () => {
-      const added = { id, address, spare: isSpare, expectedEpoch: 0 };
-      coordinator.operator.addMember(added, 1_000).catch(refused);
-    });
+    cluster.schedule.after(after, () => cluster.addMember(coordinator.operator, machine, isSpare));
   }, refused);
 };
 
@@ -68,14 +75,11 @@ export const spares: Fault = (weather, random) => {
   const { cluster } = weather;
   const coordinator = asked(weather, random);
   const nodes = cluster.of('node');
-  const { id, address } = random.pick(nodes).machine;
+  const { machine } = random.pick(nodes);
   const length = random.int(nodes.length + 1);
-  weather.did('operator keeps spares', 'operator', `${id} as a spare, length ${length}`);
+  weather.did('operator keeps spares', 'operator', `${machine.id} as a spare, length ${length}`);
   coordinator?.operator.setChainLength({ length, expectedEpoch: 0 }, 1_000).catch(refused);
-  coordinator?.operator.removeMember({ id, expectedEpoch: 0 }, 1_000).then(() => {
-    const added = { id, address, spare: true, expectedEpoch: 0 };
-    coordinator.operator.addMember(added, 1_000).catch(refused);
-  }, refused);
+  removeThenAdd(weather, random, machine, { after: 0, spare: true });
 };
 
 /** `chain min-copies`; 0 is the default. */

@@ -130,7 +130,10 @@ class OtherCluster {
       id,
       timing: this.#cluster.timing,
       peers: { listen: address, advertise: address },
-      coordinator: { dataDir: id, initialCluster: new Map([[id, address]]) },
+      coordinator: {
+        dataDir: id,
+        cluster: { servers: new Map([[id, address]]), mayFound: true, isPrivate: true },
+      },
       node: { dataDir: id, join: true, limits },
       proxy: { listen: `${this.name}:2`, limits, pages: noPages },
     };

@@ -4,7 +4,7 @@ import type { Load } from './clients.js';
 import type { ClusterOptions, SpareOptions } from './cluster.js';
 import { shuffled } from './core.js';
 import { type Drill, drillNames } from './drills.js';
-import { addFaults, type PlannedFault, type Topology } from './fault-plan.js';
+import { addFaults, type PlannedFault, type Topology, topologies } from './fault-plan.js';
 
 /**
  * After the faults everything is healed; or only a random core; or all nodes lose power at once, and only some come back; or a
@@ -59,25 +59,10 @@ const sparesSalt = 0x5ba20175;
 const shapeSalt = 0x0da3a70f;
 /** The same for layouts. */
 const layoutSalt = 0x1a7007c5;
-/** Milliseconds for which empty servers with --cluster only listen. */
+/** Milliseconds for which empty servers only listen. */
 const listeningMs = 3_000;
 /** Full members beside spares. Longer chains cost time, and leave nothing for a spare to feed. */
 const membersMax = 3;
-
-/** Consecutive seeds take these in turn. */
-const topologies: readonly Topology[] = [
-  '--cluster',
-  'separate roles',
-  '--cluster',
-  'older flags',
-  '--cluster',
-  'separate roles',
-  '--cluster',
-  '--cluster',
-  'separate roles',
-  '--cluster',
-  '--cluster',
-];
 
 function variedPlanOf(seed: number, faultsMs: number, topology?: Topology): Plan {
   return {
@@ -91,21 +76,27 @@ function variedPlanOf(seed: number, faultsMs: number, topology?: Topology): Plan
   };
 }
 
-/** The plan of `npm run sim`. A seventh of the seeds have a layout. Of the others a third have spares, and a quarter more damage. */
+/** The plan of `npm run sim`. Consecutive seeds take the topologies in turn. A seventh of the seeds have a layout. Of the others a third have spares, and a quarter more damage. */
 export function mixedPlanOf(seed: number, faultsMs: number): Plan {
   const random = new SeededRandom(seed ^ shapeSalt);
   const plain = variedPlanOf(seed, faultsMs, topologies[seed % topologies.length]);
-  if (plain.topology === '--cluster' && random.chance(1 / 8)) return foundingPlanOf(seed, faultsMs);
-  if (plain.topology === '--cluster' && new SeededRandom(plain.coreSeed ^ layoutSalt).chance(1 / 4))
-    return layoutPlanOf(seed, faultsMs);
+  const { topology } = plain;
+  const allFound = topology === '--cluster' || topology === "etcd's flags";
+  if (allFound && random.chance(1 / 6)) return foundingPlanOf(seed, faultsMs, topology);
+  if (allFound && new SeededRandom(plain.coreSeed ^ layoutSalt).chance(1 / 3))
+    return layoutPlanOf(seed, faultsMs, topology);
   const hasLongCopy =
-    plain.topology === '--cluster' && plain.ending === 'all heal' && random.chance(0.8);
+    plain.servers !== undefined && plain.ending === 'all heal' && random.chance(0.8);
   const plan = !hasLongCopy && random.chance(1 / 3) ? withSpares(plain) : { ...plain, hasLongCopy };
   return random.chance(1 / 4) ? { ...plan, faults: addFaults(plan, 'damage', random) } : plan;
 }
 
-export function foundingPlanOf(seed: number, faultsMs: number): Plan {
-  const plan = planOf(seed, faultsMs, '--cluster');
+export function foundingPlanOf(
+  seed: number,
+  faultsMs: number,
+  topology: Topology = '--cluster',
+): Plan {
+  const plan = planOf(seed, faultsMs, topology);
   const random = new SeededRandom(plan.clusterSeed ^ shapeSalt);
   return {
     ...plan,
@@ -119,12 +110,16 @@ export function foundingPlanOf(seed: number, faultsMs: number): Plan {
 }
 
 /** Servers in zones (V2). A third of the plans name zones for the chain. */
-export function layoutPlanOf(seed: number, faultsMs: number): Plan {
-  const { minCopies: _, ...plain } = variedPlanOf(seed, faultsMs, '--cluster');
+export function layoutPlanOf(
+  seed: number,
+  faultsMs: number,
+  topology: Topology = '--cluster',
+): Plan {
+  const { minCopies: _, ...plain } = variedPlanOf(seed, faultsMs, topology);
   const random = new SeededRandom(plain.clusterSeed ^ layoutSalt);
   const layout = varied(layouts[random.pick(layoutNames)], random);
   const count = layout.members.length;
-  const allFound = plain.ending === 'lost quorum' || random.chance(0.7);
+  const allFound = plain.ending === 'lost quorum' || random.chance(0.7) || topology !== '--cluster';
   let plan: Plan = {
     ...plain,
     layout,
@@ -181,12 +176,13 @@ function withServers(plan: Plan, random: SeededRandom): Plan {
   const count = random.pick([1, 2, 3, 3, 3, 3, 3, 4, 5, 5, 6]);
   const losesQuorum = random.chance(1 / 8);
   // An empty server finds a recovered cluster only if its flags name the kept server.
-  const allFound = losesQuorum || random.chance(0.6);
+  const allFound = losesQuorum || random.chance(0.6) || plan.topology === "etcd's flags";
+  const founders = plan.topology === 'learners' ? 1 : allFound ? undefined : 1 + random.int(count);
   return {
     ...plan,
     nodes: count,
-    warmUpMs: plan.warmUpMs + (plan.topology === '--cluster' ? listeningMs : 0),
-    servers: allFound ? { count } : { count, founders: 1 + random.int(count) },
+    warmUpMs: plan.warmUpMs + listeningMs,
+    servers: founders === undefined ? { count } : { count, founders },
     hasUsers: random.chance(0.3),
     ...(random.chance(1 / 8) && { minCopies: 1 }),
     ending: losesQuorum ? 'lost quorum' : random.pick(serverEndings),

@@ -69,7 +69,8 @@ export async function runPlan(plan: Plan, options: SimOptions = {}): Promise<Sim
     : SimArchive.faulty(new SeededRandom(plan.workloadSeed ^ plan.coreSeed));
   const cluster = new SimCluster({
     ...plan,
-    isListed: plan.topology === '--cluster',
+    hasEtcdFlags: plan.topology !== '--cluster',
+    variesLists: true,
     archive,
     random: new SeededRandom(plan.clusterSeed),
     ignoreSync: options.ignoreSync ?? false,

@@ -20,7 +20,7 @@ export class Script extends SimCluster {
   constructor(seed: number, options: Partial<ClusterOptions & Load> = {}) {
     const lines: string[] = [];
     super({
-      ...(options.nodes === undefined && { servers: { count: 3 }, isListed: true }),
+      ...(options.nodes === undefined && { servers: { count: 3 } }),
       random: new SeededRandom(seed),
       timing: timingDefault,
       trace: (line) => lines.push(line),

@@ -1,4 +1,3 @@
-import { removeServer } from '../../../src/rpc/retry/remove-server.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import { canSpare } from './bearable-losses.js';
 import type { Machine } from './machine.js';
@@ -15,7 +14,7 @@ export const serverStops: Fault = (weather, random) => {
   cluster.stop(place, () => weather.restartSoon(random, place));
 };
 
-/** A server loses its disk, and starts again with --replace, or with its usual --cluster. */
+/** A server loses its disk, and starts again with its usual flags. */
 export const serverReplaced: Fault = (weather, random) => {
   const { cluster } = weather;
   const place = pickUp(weather, random, cluster.of('node'));
@@ -116,13 +115,28 @@ export const listGrows: Fault = (weather, random) => {
   editList(weather, random, [machine]);
 };
 
-/** `member remove`, and a restart by which the server joins again. */
+/** `MemberRemove`, and later `MemberAdd` and `MemberPromote`. */
 export const serverRemoved: Fault = (weather, random) => {
   const { cluster } = weather;
-  const machine = random.pick(cluster.machines);
-  weather.did('server removed', 'operator', `removes ${machine.id}`);
-  const afterMs = random.between(0, random.pick([100, 3_000]));
-  void removeServer(cluster.operator(), machine.id, 500)
-    .catch(() => undefined)
-    .then(() => weather.undo(afterMs, () => cluster.restart(machine, true)));
+  const { machine } = random.pick(cluster.of('node'));
+  if (cluster.isInstalling() || machine.isSpare) return;
+  weather.did('server removed', 'installer', `removes ${machine.id}`);
+  if (random.chance(0.7)) changeInterrupted(weather, random);
+  cluster.installer.rejoin(machine);
+};
+
+/** The server that gets one of the installer's next calls crashes within it, or the leader does. */
+export const changeInterrupted: Fault = (weather, random) => {
+  const { cluster } = weather;
+  cluster.installer.onCall = (asked) => {
+    if (random.chance(0.4)) cluster.installer.onCall = undefined;
+    const afterMs = random.between(0, random.pick([10, 30, 500]));
+    weather.later(afterMs, () => {
+      const machine = random.chance(0.5) ? asked : cluster.leader?.machine;
+      if (machine?.isUp !== true || !weather.mayWorsen) return;
+      weather.did('change interrupted', machine.id, 'crashes within a change of members');
+      cluster.crash(machine, random.chance(0.5));
+      weather.restartLater(random, machine);
+    });
+  };
 };

@@ -88,6 +88,22 @@ export namespace LinkSymptom {
   export type FLAPS = typeof LinkSymptom.FLAPS;
 }
 
+export const ServerVote = {
+  UNSPECIFIED: 0,
+  /** AWAITED - Its server runs no coordinator, and takes a vote if one is free. */
+  AWAITED: 1,
+  /** HELD - Its server runs a coordinator. */
+  HELD: 2,
+} as const;
+
+export type ServerVote = typeof ServerVote[keyof typeof ServerVote];
+
+export namespace ServerVote {
+  export type UNSPECIFIED = typeof ServerVote.UNSPECIFIED;
+  export type AWAITED = typeof ServerVote.AWAITED;
+  export type HELD = typeof ServerVote.HELD;
+}
+
 export const Standing = {
   UNSPECIFIED: 0,
   /** CHECKING - The nodes check their stores. This node refuses the requests that depend on the part. */
@@ -140,7 +156,11 @@ export interface Member {
     | boolean
     | undefined;
   /** It is drained as soon as a spare has joined (V3). From record level 4 on. */
-  readonly leaving?: boolean | undefined;
+  readonly leaving?:
+    | boolean
+    | undefined;
+  /** It copies the data, and counts for nothing until it is promoted (S3). `spare` is set, too. From record level 5 on. */
+  readonly learner?: boolean | undefined;
 }
 
 /** The chain's membership, decided in Raft, one change per epoch. */
@@ -185,7 +205,7 @@ export interface View {
   readonly minCopiesOverride?:
     | number
     | undefined;
-  /** Several members were seen to be servers, so the default minimum is a majority of the members. */
+  /** It is a cluster of servers, so the default minimum is a majority of the members. */
   readonly ofServers?:
     | boolean
     | undefined;
@@ -210,7 +230,29 @@ export interface View {
     | Zones
     | undefined;
   /** An operator has ordered the chain, so the leader does not sort it by zone (V4). */
-  readonly hasManualOrder?: boolean | undefined;
+  readonly hasManualOrder?:
+    | boolean
+    | undefined;
+  /** Absent: nobody is kept out. From record level 5 on. */
+  readonly removed?: RemovedMembers | undefined;
+}
+
+export interface RemovedMembers {
+  /** Oldest first. */
+  readonly members: readonly RemovedMember[];
+}
+
+/** An id that stays out until an operator adds it again (S5). */
+export interface RemovedMember {
+  readonly id: string;
+  /** Its last host:port; empty: not known. */
+  readonly address: string;
+  /** As RemoveMemberRequest's. */
+  readonly coordinator?:
+    | string
+    | undefined;
+  /** The number that `MemberAdd` gave it. */
+  readonly etcdId?: string | undefined;
 }
 
 /** A server that votes, and has no node (V1). */
@@ -230,7 +272,7 @@ export interface EtcdMembers {
   readonly members: readonly EtcdMember[];
 }
 
-/** What `MemberAdd` and `MemberUpdate` have said of a server. Only etcd's member list shows it. */
+/** What `MemberAdd` and `MemberUpdate` have said of a server. */
 export interface EtcdMember {
   /** Its number in etcd's API, in decimal. */
   readonly id: string;
@@ -238,7 +280,7 @@ export interface EtcdMember {
   readonly node: string;
   /** host:port at which it will start next; empty: none is announced. */
   readonly address: string;
-  /** It was added as a learner, and not promoted yet. */
+  /** It was added as a learner, and no `MemberPromote` has succeeded yet. The leader does not promote it. */
   readonly learner: boolean;
 }
 
@@ -288,6 +330,8 @@ export interface AddMemberRequest {
   readonly expectedEpoch: number;
   /** It waits until the chain is shorter than it should be (SetChainLength). */
   readonly spare: boolean;
+  /** Coordinators set this: it begins as a learner. */
+  readonly learner?: boolean | undefined;
 }
 
 export interface AddMemberResponse {
@@ -297,9 +341,21 @@ export interface RemoveMemberRequest {
   readonly id: string;
   /** As AddMemberRequest's. */
   readonly expectedEpoch: number;
+  /** Coordinators set this: the name of the server's coordinator. */
+  readonly coordinator?: string | undefined;
 }
 
 export interface RemoveMemberResponse {
+  /** No vote of the member is left. A coordinator of 0.6.0 removes only the node, and does not set this. */
+  readonly isComplete?: boolean | undefined;
+}
+
+/** Lets a removed id join again by itself, as a new one does. */
+export interface ReadmitMemberRequest {
+  readonly id: string;
+}
+
+export interface ReadmitMemberResponse {
 }
 
 /** Takes a member out of the chain for a while: it stays a member. */
@@ -391,13 +447,13 @@ export interface AddWitnessResponse {
 export interface ChangeEtcdMemberRequest {
   /** As EtcdMember's. */
   readonly id: string;
-  /** With `address`: the node that has this number, if it was never announced. */
+  /** With `address` and `promote`: the node that has this number, if it was never announced. */
   readonly node: string;
   readonly change: { readonly $case: "add"; readonly value: AddEtcdMember } | {
     readonly $case: "address";
     readonly value: string;
   } | //
-  /** Refused with MEMBER_BEHIND until its node serves. */
+  /** Refused with MEMBER_BEHIND until its copy is current. Returns when it serves, and a free vote counts. */
   { readonly $case: "promote"; readonly value: Nothing } | //
   /** Of a member that has not started. */
   { readonly $case: "withdraw"; readonly value: Nothing } | undefined;
@@ -917,7 +973,11 @@ export interface NodeHeartbeat {
     | StoreHealth
     | undefined;
   /** Random bytes of this incarnation. A machine that is reverted with its clock draws an incarnation again, but not its nonce. */
-  readonly nonce?: Uint8Array | undefined;
+  readonly nonce?:
+    | Uint8Array
+    | undefined;
+  /** Absent: it is a separate node, or a server that has no vote and waits for none. */
+  readonly vote?: ServerVote | undefined;
 }
 
 export interface JoinReport {
@@ -993,6 +1053,8 @@ export interface RegistryCommand {
     | //
     /** From here on, only in a log whose view has records >= 5. */
     { readonly $case: "addFounders"; readonly value: AddFounders }
+    | { readonly $case: "promoteLearner"; readonly value: MemberName }
+    | { readonly $case: "readmitMember"; readonly value: ReadmitMemberRequest }
     | undefined;
 }
 
@@ -1043,7 +1105,15 @@ export interface CreateCluster {
   readonly clusterId: Uint8Array;
   readonly chainId: number;
   /** As View's. */
-  readonly strictFlags?: boolean | undefined;
+  readonly strictFlags?:
+    | boolean
+    | undefined;
+  /** The level of records that all founders read. Absent: the leader raises it later. */
+  readonly records?:
+    | number
+    | undefined;
+  /** With `records`: the servers that count for the minimum of copies from the first write on (C1). */
+  readonly founders: readonly Founder[];
 }
 
 /**
@@ -1158,6 +1228,7 @@ function createBaseMember(): Member {
     nonce: undefined,
     surplus: undefined,
     leaving: undefined,
+    learner: undefined,
   };
 }
 
@@ -1204,6 +1275,9 @@ export const Member: MessageFns<Member> = {
     }
     if (message.leaving !== undefined) {
       writer.bool(120, message.leaving);
+    }
+    if (message.learner !== undefined) {
+      writer.bool(128, message.learner);
     }
     return writer;
   },
@@ -1333,6 +1407,14 @@ export const Member: MessageFns<Member> = {
             message.leaving = reader.bool();
             continue;
           }
+          case 16: {
+            if (tag !== 128) {
+              break;
+            }
+
+            message.learner = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1369,6 +1451,7 @@ function createBaseView(): View {
     membersAtLength: undefined,
     zones: undefined,
     hasManualOrder: undefined,
+    removed: undefined,
   };
 }
 
@@ -1436,6 +1519,9 @@ export const View: MessageFns<View> = {
     }
     if (message.hasManualOrder !== undefined) {
       writer.bool(272, message.hasManualOrder);
+    }
+    if (message.removed !== undefined) {
+      RemovedMembers.encode(message.removed, writer.fork(282)).join();
     }
     return writer;
   },
@@ -1619,6 +1705,139 @@ export const View: MessageFns<View> = {
             }
 
             message.hasManualOrder = reader.bool();
+            continue;
+          }
+          case 35: {
+            if (tag !== 282) {
+              break;
+            }
+
+            message.removed = RemovedMembers.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseRemovedMembers(): RemovedMembers {
+  return { members: [] };
+}
+
+export const RemovedMembers: MessageFns<RemovedMembers> = {
+  encode(message: RemovedMembers, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.members) {
+      RemovedMember.encode(v!, writer.fork(10)).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RemovedMembers {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRemovedMembers() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.members.push(RemovedMember.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseRemovedMember(): RemovedMember {
+  return { id: "", address: "", coordinator: undefined, etcdId: undefined };
+}
+
+export const RemovedMember: MessageFns<RemovedMember> = {
+  encode(message: RemovedMember, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.string(10, message.id);
+    }
+    if (message.address !== "") {
+      writer.string(18, message.address);
+    }
+    if (message.coordinator !== undefined) {
+      writer.string(26, message.coordinator);
+    }
+    if (message.etcdId !== undefined) {
+      writer.string(34, message.etcdId);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RemovedMember {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRemovedMember() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.coordinator = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.etcdId = reader.string();
             continue;
           }
         }
@@ -2238,7 +2457,7 @@ export const GetMembersResponse: MessageFns<GetMembersResponse> = {
 };
 
 function createBaseAddMemberRequest(): AddMemberRequest {
-  return { id: "", address: "", expectedEpoch: 0, spare: false };
+  return { id: "", address: "", expectedEpoch: 0, spare: false, learner: undefined };
 }
 
 export const AddMemberRequest: MessageFns<AddMemberRequest> = {
@@ -2254,6 +2473,9 @@ export const AddMemberRequest: MessageFns<AddMemberRequest> = {
     }
     if (message.spare !== false) {
       writer.bool(32, message.spare);
+    }
+    if (message.learner !== undefined) {
+      writer.bool(40, message.learner);
     }
     return writer;
   },
@@ -2301,6 +2523,14 @@ export const AddMemberRequest: MessageFns<AddMemberRequest> = {
             }
 
             message.spare = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.learner = reader.bool();
             continue;
           }
         }
@@ -2352,7 +2582,7 @@ export const AddMemberResponse: MessageFns<AddMemberResponse> = {
 };
 
 function createBaseRemoveMemberRequest(): RemoveMemberRequest {
-  return { id: "", expectedEpoch: 0 };
+  return { id: "", expectedEpoch: 0, coordinator: undefined };
 }
 
 export const RemoveMemberRequest: MessageFns<RemoveMemberRequest> = {
@@ -2362,6 +2592,9 @@ export const RemoveMemberRequest: MessageFns<RemoveMemberRequest> = {
     }
     if (message.expectedEpoch !== 0) {
       writer.uint64(16, message.expectedEpoch);
+    }
+    if (message.coordinator !== undefined) {
+      writer.string(26, message.coordinator);
     }
     return writer;
   },
@@ -2395,6 +2628,14 @@ export const RemoveMemberRequest: MessageFns<RemoveMemberRequest> = {
             message.expectedEpoch = reader.uint64Number();
             continue;
           }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.coordinator = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2409,11 +2650,14 @@ export const RemoveMemberRequest: MessageFns<RemoveMemberRequest> = {
 };
 
 function createBaseRemoveMemberResponse(): RemoveMemberResponse {
-  return {};
+  return { isComplete: undefined };
 }
 
 export const RemoveMemberResponse: MessageFns<RemoveMemberResponse> = {
-  encode(_: RemoveMemberResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+  encode(message: RemoveMemberResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.isComplete !== undefined) {
+      writer.bool(8, message.isComplete);
+    }
     return writer;
   },
 
@@ -2427,6 +2671,95 @@ export const RemoveMemberResponse: MessageFns<RemoveMemberResponse> = {
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
       const message = createBaseRemoveMemberResponse() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.isComplete = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseReadmitMemberRequest(): ReadmitMemberRequest {
+  return { id: "" };
+}
+
+export const ReadmitMemberRequest: MessageFns<ReadmitMemberRequest> = {
+  encode(message: ReadmitMemberRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.string(10, message.id);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReadmitMemberRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReadmitMemberRequest() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseReadmitMemberResponse(): ReadmitMemberResponse {
+  return {};
+}
+
+export const ReadmitMemberResponse: MessageFns<ReadmitMemberResponse> = {
+  encode(_: ReadmitMemberResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReadmitMemberResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReadmitMemberResponse() as any;
       while (reader.pos < end) {
         const tag = reader.uint32();
         switch (tag >>> 3) {
@@ -6491,6 +6824,7 @@ function createBaseNodeHeartbeat(): NodeHeartbeat {
     clockCorrectionMs: undefined,
     store: undefined,
     nonce: undefined,
+    vote: undefined,
   };
 }
 
@@ -6606,6 +6940,9 @@ export const NodeHeartbeat: MessageFns<NodeHeartbeat> = {
     }
     if (message.nonce !== undefined) {
       writer.bytes(426, message.nonce);
+    }
+    if (message.vote !== undefined) {
+      writer.int32(432, message.vote);
     }
     return writer;
   },
@@ -6917,6 +7254,14 @@ export const NodeHeartbeat: MessageFns<NodeHeartbeat> = {
             }
 
             message.nonce = reader.bytes();
+            continue;
+          }
+          case 54: {
+            if (tag !== 432) {
+              break;
+            }
+
+            message.vote = reader.int32() as any;
             continue;
           }
         }
@@ -7234,6 +7579,12 @@ export const RegistryCommand: MessageFns<RegistryCommand> = {
       case "addFounders":
         AddFounders.encode(message.command.value, writer.fork(162)).join();
         break;
+      case "promoteLearner":
+        MemberName.encode(message.command.value, writer.fork(170)).join();
+        break;
+      case "readmitMember":
+        ReadmitMemberRequest.encode(message.command.value, writer.fork(178)).join();
+        break;
     }
     return writer;
   },
@@ -7412,6 +7763,22 @@ export const RegistryCommand: MessageFns<RegistryCommand> = {
             }
 
             message.command = { $case: "addFounders", value: AddFounders.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 21: {
+            if (tag !== 170) {
+              break;
+            }
+
+            message.command = { $case: "promoteLearner", value: MemberName.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 22: {
+            if (tag !== 178) {
+              break;
+            }
+
+            message.command = { $case: "readmitMember", value: ReadmitMemberRequest.decode(reader, reader.uint32()) };
             continue;
           }
         }
@@ -7797,7 +8164,7 @@ export const NoteProgress_ServedEntry: MessageFns<NoteProgress_ServedEntry> = {
 };
 
 function createBaseCreateCluster(): CreateCluster {
-  return { clusterId: noBytes, chainId: 0, strictFlags: undefined };
+  return { clusterId: noBytes, chainId: 0, strictFlags: undefined, records: undefined, founders: [] };
 }
 
 export const CreateCluster: MessageFns<CreateCluster> = {
@@ -7810,6 +8177,12 @@ export const CreateCluster: MessageFns<CreateCluster> = {
     }
     if (message.strictFlags !== undefined) {
       writer.bool(24, message.strictFlags);
+    }
+    if (message.records !== undefined) {
+      writer.uint32(32, message.records);
+    }
+    for (const v of message.founders) {
+      Founder.encode(v!, writer.fork(42)).join();
     }
     return writer;
   },
@@ -7849,6 +8222,22 @@ export const CreateCluster: MessageFns<CreateCluster> = {
             }
 
             message.strictFlags = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.records = reader.uint32();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.founders.push(Founder.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -8623,6 +9012,7 @@ export const CoordinatorService = {
     responseSerialize: (value: AddMemberResponse): Buffer => encoded(AddMemberResponse, value),
     responseDeserialize: (value: Buffer): AddMemberResponse => AddMemberResponse.decode(value),
   },
+  /** Removes a node, a witness, or a server with its vote. */
   removeMember: {
     path: "/keychaindb.v1.Coordinator/RemoveMember" as const,
     requestStream: false as const,
@@ -8632,6 +9022,16 @@ export const CoordinatorService = {
     responseSerialize: (value: RemoveMemberResponse): Buffer =>
       encoded(RemoveMemberResponse, value),
     responseDeserialize: (value: Buffer): RemoveMemberResponse => RemoveMemberResponse.decode(value),
+  },
+  readmitMember: {
+    path: "/keychaindb.v1.Coordinator/ReadmitMember" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ReadmitMemberRequest): Buffer => encoded(ReadmitMemberRequest, value),
+    requestDeserialize: (value: Buffer): ReadmitMemberRequest => ReadmitMemberRequest.decode(value),
+    responseSerialize: (value: ReadmitMemberResponse): Buffer =>
+      encoded(ReadmitMemberResponse, value),
+    responseDeserialize: (value: Buffer): ReadmitMemberResponse => ReadmitMemberResponse.decode(value),
   },
   drainMember: {
     path: "/keychaindb.v1.Coordinator/DrainMember" as const,
@@ -8808,7 +9208,9 @@ export const CoordinatorService = {
 export interface CoordinatorServer extends UntypedServiceImplementation {
   getMembers: handleUnaryCall<GetMembersRequest, GetMembersResponse>;
   addMember: handleUnaryCall<AddMemberRequest, AddMemberResponse>;
+  /** Removes a node, a witness, or a server with its vote. */
   removeMember: handleUnaryCall<RemoveMemberRequest, RemoveMemberResponse>;
+  readmitMember: handleUnaryCall<ReadmitMemberRequest, ReadmitMemberResponse>;
   drainMember: handleUnaryCall<DrainMemberRequest, DrainMemberResponse>;
   reorderChain: handleUnaryCall<ReorderChainRequest, ReorderChainResponse>;
   recoverChain: handleUnaryCall<RecoverChainRequest, RecoverChainResponse>;
@@ -8861,6 +9263,7 @@ export interface CoordinatorClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: AddMemberResponse) => void,
   ): ClientUnaryCall;
+  /** Removes a node, a witness, or a server with its vote. */
   removeMember(
     request: RemoveMemberRequest,
     callback: (error: ServiceError | null, response: RemoveMemberResponse) => void,
@@ -8875,6 +9278,21 @@ export interface CoordinatorClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: RemoveMemberResponse) => void,
+  ): ClientUnaryCall;
+  readmitMember(
+    request: ReadmitMemberRequest,
+    callback: (error: ServiceError | null, response: ReadmitMemberResponse) => void,
+  ): ClientUnaryCall;
+  readmitMember(
+    request: ReadmitMemberRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: ReadmitMemberResponse) => void,
+  ): ClientUnaryCall;
+  readmitMember(
+    request: ReadmitMemberRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: ReadmitMemberResponse) => void,
   ): ClientUnaryCall;
   drainMember(
     request: DrainMemberRequest,

@@ -49,7 +49,11 @@ export interface MeetResponse {
   /** The id of the only cluster that it may found with this token; empty: none yet. */
   readonly pledge: string;
   /** It runs with --witness (V1). Members say this, too. */
-  readonly isWitness?: boolean | undefined;
+  readonly isWitness?:
+    | boolean
+    | undefined;
+  /** The newest level of records that it reads. Release 0.6.0 names none. */
+  readonly records?: number | undefined;
 }
 
 export interface ProbeAddressRequest {
@@ -314,7 +318,7 @@ export const ListedCaller: MessageFns<ListedCaller> = {
 };
 
 function createBaseMeetResponse(): MeetResponse {
-  return { id: "", clusterId: "", list: "", token: "", pledge: "", isWitness: undefined };
+  return { id: "", clusterId: "", list: "", token: "", pledge: "", isWitness: undefined, records: undefined };
 }
 
 export const MeetResponse: MessageFns<MeetResponse> = {
@@ -336,6 +340,9 @@ export const MeetResponse: MessageFns<MeetResponse> = {
     }
     if (message.isWitness !== undefined) {
       writer.bool(48, message.isWitness);
+    }
+    if (message.records !== undefined) {
+      writer.uint32(56, message.records);
     }
     return writer;
   },
@@ -399,6 +406,14 @@ export const MeetResponse: MessageFns<MeetResponse> = {
             }
 
             message.isWitness = reader.bool();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.records = reader.uint32();
             continue;
           }
         }

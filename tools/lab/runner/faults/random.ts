@@ -205,7 +205,6 @@ class Faults {
     if (isSafe) {
       await rm(lab.named(id).dataDir, { recursive: true });
       this.foldersRemoved += 1;
-      lab.replaces(id);
     } else {
       this.#run.say(`${id} keeps its folder: no other one serves`);
     }
