@@ -236,7 +236,7 @@ export class Operator {
     const until = this.#clock.monotonic() + timeoutMs;
     if (change?.$case === 'promote') {
       await this.#promote(node, timeoutMs);
-      // Until this is noted, a repeated MemberPromote waits again and succeeds. kubeadm gives up at "can only promote a learner".
+      // Until this is noted, a repeated MemberPromote waits again.
       if (!etcdMembersOf(this.#options.registry.state.view).some((each) => each.id === id)) return;
     }
     const leftMs = Math.max(1, until - this.#clock.monotonic());

@@ -1,5 +1,4 @@
 import t from 'tap';
-import { keptOut } from '../../src/coordinator/registry/membership.js';
 import { noBytes } from '../../src/base/bytes.js';
 import { promiseMs } from '../../src/base/timing.js';
 import { detect, factsOf } from '../../src/coordinator/detector/detector.js';
@@ -13,6 +12,7 @@ import {
 } from '../../src/coordinator/detector/state.js';
 import { nodesHeard, whyNotRecovered, whyWaits } from '../../src/coordinator/detector/status.js';
 import { membersMax } from '../../src/coordinator/registry/member-name.js';
+import { keptOut } from '../../src/coordinator/registry/membership.js';
 import type { RegistryState } from '../../src/coordinator/registry/registry-state.js';
 import {
   ChainStatusResponse,
@@ -226,7 +226,10 @@ t.test(
     t.equal(leader(chain, [newer, ...others]).look(), 'register a');
     t.equal(leader(chain, [...all, [beatOf('d'), 0]]).look(), '');
     t.equal(leader(chain, [...all, [beatOf('d', { join: true }), 0]]).look(), 'addMember d');
-    const removed = { ...chain, view: { ...chain.view, ...keptOut([{ id: 'd', address: 'd:1' }]) } };
+    const removed = {
+      ...chain,
+      view: { ...chain.view, ...keptOut([{ id: 'd', address: 'd:1' }]) },
+    };
     t.equal(leader(removed, [...all, [beatOf('d', { join: true }), 0]]).look(), '');
   },
 );

@@ -109,13 +109,13 @@ t.test('a server is removed for good, unless that costs the majority', async (t)
         .join(),
     ];
   };
-  await t.rejects(remove('server'), /MEMBER_NOT_FOUND: server is not a server of this cluster/);
+  await t.rejects(remove('server'), /MEMBER_NOT_FOUND: server is not a member/);
   t.match(await post('remove', 'server'), { message: 'etcdserver: member not found' });
   t.match(await post('add', 'server'), { message: 'etcdserver: given member URLs are invalid' });
 
   await remove('server-6');
   await remove('server-2', lab.named('server-2').grpc);
-  await lab.gone('server-2');
+  await lab.logs('server-2', /stays out/);
   const four = 'server-1,server-3,server-4,server-5';
   t.same(await roles(), [four, four], 'also through itself, and with a renamed coordinator');
   t.match(await post('remove', 'server-5'), { members: { length: 3 } });

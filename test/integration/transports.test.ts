@@ -100,6 +100,7 @@ const flags = {
   slow: 60_000,
   logLevel: 'error',
 } as const;
+let isServing = false;
 const host = realHost({ role: 'server', flags });
 const server = await startServer(
   {
@@ -120,12 +121,19 @@ const server = await startServer(
     listen: async (endpoint) => {
       const probing = withProbes(endpoint);
       const listener = await host.listen(probing);
-      endpoints.push({ ...probing, at: listener.address });
-      return listener;
+      const open = { ...probing, at: listener.address };
+      endpoints.push(open);
+      // The server also listens while it is empty.
+      const close = () => {
+        if (!isServing) endpoints.splice(endpoints.indexOf(open), 1);
+        return listener.close();
+      };
+      return { ...listener, close };
     },
   },
 );
 const address = await server.ready;
+isServing = true;
 const network = new SocketNetwork();
 t.teardown(async () => {
   network.close();

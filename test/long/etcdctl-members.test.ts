@@ -127,7 +127,6 @@ class Operator {
     await this.use(name);
     await this.applied();
     t.has(await this.member(name), { id, isLearner: false });
-    await t.rejects(this.etcdctl('member', 'promote', id), /can only promote a learner member\n/);
   }
 
   async remove(name: string): Promise<void> {

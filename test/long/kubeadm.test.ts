@@ -101,10 +101,14 @@ function kubeadmAt(lab: Lab, tls: ReturnType<typeof filesOf>) {
     (await retried(at, 'cluster/member/list', { linearizable: true })).members.map((m) => m.name);
   const joinNode = async (id: string, at: string): Promise<void> => {
     const peerURLs = [`https://${lab.peer(id)}`];
-    const { members, member } = await retried(at, 'cluster/member/add', {
-      peerURLs,
-      isLearner: true,
-    });
+    // The answer to an earlier try may have been late.
+    const add = async () => {
+      const { members } = await once(at, 'cluster/member/list', { linearizable: true });
+      const member = members.find((each) => each.peerURLs[0] === peerURLs[0]);
+      if (member !== undefined) return { members, member };
+      return once(at, 'cluster/member/add', { peerURLs, isLearner: true });
+    };
+    const { members, member } = await until('the addition', add, 120_000, againMs);
     const list = members.map(({ name, peerURLs }) => `${name || id}=${peerURLs[0]}`);
     lab.named(id).group = [`--initial-cluster=${list}`, '--initial-cluster-state=existing'];
     lab.start(id);

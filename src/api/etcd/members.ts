@@ -39,7 +39,7 @@ export interface MemberOptions {
 export const waitMs = 500;
 /** Milliseconds that the coordinators may take for a change. */
 export const changeMs = 5_000;
-/** Milliseconds before the client's deadline at which a promotion stops waiting. A success that nobody hears would fail the next try. */
+/** Milliseconds before the client's deadline at which a promotion stops waiting. */
 const answerMs = 300;
 
 export function memberTranslations(options: MemberOptions): readonly Translation[] {
@@ -186,10 +186,13 @@ function update(
 function promote(call: EtcdCall, view: View, id: string, options: MemberOptions): Promise<object> {
   const known = etcdMembersOf(view).find((each) => each.id === id);
   const node = nodesOf(view).find((each) => memberIdIn(view, each.id) === id);
+  // Unlike in etcd, a repetition succeeds: an installer that has missed the first answer would try until it gives up.
+  if (known?.node && !known.learner && !node?.learner) return Promise.resolve({});
   if (!known?.learner && !node?.learner)
     throw etcdError(known || node ? 'notLearner' : 'memberNotFound');
   const request = { id, node: node?.id ?? '', change: { $case: 'promote', value: {} } } as const;
-  return change(request, options, Math.max(1, (call.leftMs ?? changeMs) - answerMs));
+  const { leftMs = changeMs } = call;
+  return change(request, options, Math.max(1, leftMs - answerMs));
 }
 
 /** As in etcd, a member that is gone is not found. That is said only when its vote is gone, too (S4). */

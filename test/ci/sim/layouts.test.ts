@@ -37,6 +37,7 @@ t.test(`a spare of another zone stays outside until the zones are lifted (${seed
   await world.done('the zones', operator.setChainZones({ zones: ['b'], ...now }, 5_000));
   await world.done('the length', operator.setChainLength({ length: 64, ...now }, 5_000));
   await world.done('the drain', operator.removeMember({ id, ...now }, 5_000));
+  world.histories.newest.changes.asksToAdd(id);
   await world.done('the spare', operator.addMember({ id, address, spare: true, ...now }, 5_000));
   const isMember = () => world.ghost.decided?.members.some((member) => member.id === id);
   await world.pass(5_000);

@@ -104,6 +104,16 @@ story(
   begin,
 );
 
+story('a server loses its vote while it is down', {}, async (world) => {
+  await begin(world);
+  const s3 = world.named('s3');
+  world.crash(s3, false);
+  await world.done('its vote is removed', world.operator().removeFromCluster('s3', 10_000));
+  world.start(s3);
+  await takes(world, 'its vote was removed or rolled back');
+  await complete(world);
+});
+
 story('separate roles begin', { nodes: 1, coordinators: 1, proxies: 1 }, begin);
 
 story(

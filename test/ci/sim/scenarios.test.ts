@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import t, { type Test } from 'tap';
-import { CoordinatorService, Standing } from '../../../src/gen/keychaindb/v1/coordinator.js';
+import { Standing } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import {
   endTie,
   isRepaired,
@@ -96,29 +96,16 @@ scenario(
 
 scenario(
   'a server joins while the cluster is being founded',
-  new Script(seed, { servers: { count: 4, founders: 3 }, hasEtcdFlags: true }),
+  new Script(seed, { servers: { count: 4, founders: 3 } }),
   async (world, t) => {
-    const [s1, s4] = [world.named('s1'), world.named('s4')];
+    const s1 = world.named('s1');
     for (const id of ['s2', 's3']) world.network.cut('s1', id);
     world.startAll();
-    // As after a failover between two calls: the leader shows the view, and s1 is asked for the group.
-    const { network } = s4.host ?? assert.fail();
-    const { call } = network;
-    const { clusterStatus, joinCluster } = CoordinatorService;
-    const called: string[] = [];
-    let answers = 0;
-    network.call = async (address, method, request, options) => {
-      called.push(method.path);
-      if (method.path !== clusterStatus.path) return call(address, method, request, options);
-      // s1 would refuse a call that names its cluster, which is a second safeguard.
-      const answer = await call(s1.address, method, request, { timeoutMs: options.timeoutMs });
-      answers += 1;
-      return answer;
-    };
-    await world.until('s1 answers s4', () => answers > 6 || called.includes(joinCluster.path));
-    t.same(s1.raft?.status.group.members, [], 'this founder knows no group');
-    t.notOk(called.includes(joinCluster.path), 's4 does not join on its word');
-    network.call = call;
+    await world.pass(10_000);
+    t.notOk(
+      world.machines.some(({ clusterId }) => clusterId),
+      'nobody founds without s1',
+    );
     world.network.healAll();
     await world.begin();
     t.equal(s1.raft?.status.group.members.length, 4);

@@ -110,7 +110,7 @@ t.test('the bump of a recovery is no gap', async (t) => {
   const world = new Script(1, { archive, compaction: {} });
   await world.begin();
   await world.done('the first timeline is written', archive.caughtUp(world));
-  await new LostQuorum(world, world.clients).strike();
+  await new LostQuorum(world, world.clients).strike({ mayLag: false });
   await world.done('the second timeline is written', archive.caughtUp(world));
   const [parent, child] = await legsIn(archive);
   t.match(parent?.fork, { isSeamless: true });

@@ -148,7 +148,11 @@ export class LostQuorum {
   }
 
   /** True: a survivor has served until the loss. */
-  async #lose(lost: readonly Machine[], survivors: readonly Machine[], mayLag: boolean): Promise<boolean> {
+  async #lose(
+    lost: readonly Machine[],
+    survivors: readonly Machine[],
+    mayLag: boolean,
+  ): Promise<boolean> {
     const cluster = this.#cluster;
     const { random } = cluster;
     if (random.chance(0.5) && mayLag) {

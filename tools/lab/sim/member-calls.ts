@@ -87,7 +87,7 @@ export class Installer {
     changes.asksToPromote(id);
     const isOwed = (): boolean =>
       etcdMembersOf(cluster.ghost.decided).some((m) => m.id === ID && m.learner);
-    while (ID !== undefined && isOwed()) {
+    while (ID !== undefined && isOwed() && !machine.isLost) {
       if ((await this.#call(ClusterService.memberPromote, { ID })) !== undefined) continue;
       cluster.coverage.count('learner promoted');
       const node = nodesOf(cluster.ghost.decided).find((each) => each.id === id);

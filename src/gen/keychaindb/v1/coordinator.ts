@@ -1758,7 +1758,7 @@ export const RemovedMembers: MessageFns<RemovedMembers> = {
               break;
             }
 
-            message.members.push(RemovedMember.decode(reader, reader.uint32()));
+            reader.countItem(); message.members.push(RemovedMember.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -8237,7 +8237,7 @@ export const CreateCluster: MessageFns<CreateCluster> = {
               break;
             }
 
-            message.founders.push(Founder.decode(reader, reader.uint32()));
+            reader.countItem(); message.founders.push(Founder.decode(reader, reader.uint32()));
             continue;
           }
         }
