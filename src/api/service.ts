@@ -30,6 +30,7 @@ import type { Channel, ChannelHandler } from '../rpc/streams/channel.js';
 import { errorResult } from '../rpc/streams/operation-error.js';
 import { sharingList } from '../rpc/streams/shared-encoding.js';
 import { bytesOfChange } from '../rpc/streams/watch-parts.js';
+import { statusFor } from './status/private-names.js';
 
 export interface ApiParts {
   readonly proxy: ProxyHandle;
@@ -149,9 +150,9 @@ export function relayedMethods({
     unary(getMembers, async (call, { stale }) => ({
       view: await cluster.members(call.timeoutMs, stale),
     })),
-    unary(chainStatus, async ({ timeoutMs }, request) => {
+    unary(chainStatus, async ({ timeoutMs, token }, request) => {
       const stored = request.stored === true ? await storedStatus?.(timeoutMs) : undefined;
-      return stored ?? cluster.chainStatus(timeoutMs);
+      return stored ?? statusFor(token, await cluster.chainStatus(timeoutMs), proxy);
     }),
     unary(clusterStatus, (call) => cluster.status(call.timeoutMs)),
     stream(watchViews, (_call, channel) => sendViews(proxy, channel)),

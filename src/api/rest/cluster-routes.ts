@@ -16,6 +16,7 @@ import { badRequest, percentDecoded, textOf, wholeOf } from '../json/fields.js';
 import { membersJson, statusJson } from '../json/json.js';
 import * as schema from '../json/schemas.js';
 import { timelineReport } from '../status/archive.js';
+import { statusFor } from '../status/private-names.js';
 import { statusReport } from '../status/report.js';
 import { type ApiRoute, route } from './route.js';
 
@@ -69,8 +70,10 @@ export const clusterRoutes: readonly ApiRoute[] = [
   route('GET', '/v1/status', {
     says: 'Show all that `keychaindb status` shows (docs/cli.md)',
     answer: anyObject,
-    async run({ cluster, timeoutMs, call }) {
-      const both = [cluster.chainStatus(timeoutMs), cluster.status(timeoutMs)] as const;
+    async run({ cluster, timeoutMs, call, context }) {
+      const chain = cluster.chainStatus(timeoutMs);
+      const shown = chain.then((status) => statusFor(call.token, status, context.proxy));
+      const both = [shown, cluster.status(timeoutMs)] as const;
       // A command that is copied from the console must reach this cluster, not one on the reader's machine.
       const scheme = call.message.socket instanceof TLSSocket ? 'https' : 'http';
       const connection = call.authority === '' ? [] : [`--endpoints=${scheme}://${call.authority}`];

@@ -31,9 +31,9 @@ export function etcdHealthRoutes(
   const strongRead: Check = async () => whyUnready() || (await read(false)) || whyUnready();
   const damage: Check = async () => {
     const { nodes = [] } = (await coordinators.chainStatus(askMs).catch(() => undefined)) ?? {};
-    return (
-      nodes.find(({ id, damage, outlier }) => damage && (outlier || id) === node)?.damage ?? ''
-    );
+    // Anybody may ask, and the finding may name a key.
+    const isDamaged = nodes.some(({ id, damage, outlier }) => damage && (outlier || id) === node);
+    return isDamaged ? 'the store is damaged: see `keychaindb status`' : '';
   };
   const checks: Readonly<Record<string, Check>> = {
     '/livez/serializable_read': () => read(true),
