@@ -1,6 +1,7 @@
 import { noBytes } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
 import type { GetAuthResponse } from '../gen/keychaindb/v1/kv.js';
+import { RecoveryService } from '../gen/keychaindb/v1/recovery.js';
 import { TelemetryService } from '../gen/keychaindb/v1/telemetry.js';
 import { whyNoOperator } from '../model/auth/claim.js';
 import { askedOf, responseTo } from '../model/operations/lookup.js';
@@ -40,7 +41,7 @@ export class Operators implements OperatorCheck {
     const uncertified = notOperator(peer, path);
     const caller = { verb: path, user: claimedUser(token), address: peer.address };
     try {
-      if (uncertified !== undefined) await this.#permitRoot(token, uncertified);
+      if (uncertified !== undefined) await this.#permitRoot(path, token, uncertified);
       else if (!(await this.#permitCertified(token))) caller.user = certifiedUser(token) ?? '';
     } catch (thrown) {
       this.#report({ ...caller, reason: KeychainError.from(thrown).reason });
@@ -53,10 +54,15 @@ export class Operators implements OperatorCheck {
 
   /**
    * The login of an operator stands for the certificate of one, if the cluster needs users. The chain has to say so now: the users of a
-   * node that was left behind may be old.
+   * node that was left behind may be old. But `recover` is for a cluster that cannot say so.
    */
-  async #permitRoot(token: string | undefined, uncertified: KeychainError): Promise<void> {
-    const status = await this.#statusOf(token, false);
+  async #permitRoot(
+    path: string,
+    token: string | undefined,
+    uncertified: KeychainError,
+  ): Promise<void> {
+    const isRecovery = path === RecoveryService.recover.path;
+    const status = await (isRecovery ? this.#ask(token) : this.#statusOf(token, false));
     if (status?.enabled !== true) throw uncertified;
     this.#decide(status);
   }
