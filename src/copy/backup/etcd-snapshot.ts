@@ -63,7 +63,7 @@ export function* etcdPartsOf(
     const leases = Array.from(bolt.descending('lease'), ([, bytes]) => Lease.decode(bytes));
     if (leases.some(({ id, ttlSeconds }) => id === '0' || ttlSeconds < 1))
       throw new Error('a lease is malformed');
-    const accounts = Array.from(bolt.descending('authUsers'), ([, bytes]) => User.decode(bytes));
+    const accounts = accountsIn(bolt);
     const { spans, warnings } = survey(bolt);
     const { warn } = options;
     if (warn !== undefined)
@@ -93,6 +93,10 @@ export function* etcdPartsOf(
       ? thrown
       : damaged(file, KeychainError.from(thrown).message);
   }
+}
+
+export function accountsIn(bolt: BboltFile): readonly User[] {
+  return Array.from(bolt.descending('authUsers'), ([, bytes]) => User.decode(bytes));
 }
 
 function checkHash(file: FileBytes): void {

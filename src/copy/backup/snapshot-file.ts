@@ -7,7 +7,7 @@ import { KeychainError } from '../../base/errors.js';
 import { openToRead } from '../../base/text-file.js';
 import type { SnapshotBegin, SnapshotEnd } from '../../gen/keychaindb/v1/backup.js';
 import { syncFolder } from '../../log/engine/open-database.js';
-import { isBbolt } from './bbolt.js';
+import { type FileBytes, isBbolt } from './bbolt.js';
 import type { EtcdFileOptions } from './etcd-snapshot.js';
 import { etcdBlockBytes, type Part, PartEncoder, partsOf } from './snapshot-format.js';
 import { unpacked } from './unpacked.js';
@@ -109,11 +109,7 @@ export async function* readSnapshot(file: string, options?: EtcdFileOptions): As
     const { mtimeMs } = await given.stat();
     if (!isStream(file)) handle = (await unpacked(given, file)) ?? given;
     const found = await handle.stat();
-    // etcd's file has a page for every 4 KiB: a trip to the thread pool for each would take most of the time.
-    const readAt = (position: number, length: number): Buffer => {
-      const bytes = Buffer.allocUnsafe(length);
-      return bytes.subarray(0, readSync(handle.fd, bytes, 0, length, position));
-    };
+    const readAt = readerOf(handle);
     if (found.isFile() && isBbolt(readAt(0, etcdBlockBytes))) {
       const { etcdPartsOf } = await import('./etcd-snapshot.js');
       const savedAt = Math.max(0, Math.floor(mtimeMs));
@@ -180,4 +176,12 @@ async function statusIn(parts: AsyncIterable<Part>): Promise<SnapshotBegin & Sna
   }
   assert(begin !== undefined && end !== undefined, 'a checked snapshot has a begin and an end');
   return { ...begin, ...end };
+}
+
+/** etcd's file has a page for every 4 KiB: a trip to the thread pool for each would take most of the time. */
+export function readerOf({ fd }: { readonly fd: number }): FileBytes['read'] {
+  return (position, length) => {
+    const bytes = Buffer.allocUnsafe(length);
+    return bytes.subarray(0, readSync(fd, bytes, 0, length, position));
+  };
 }

@@ -130,6 +130,19 @@ export async function compareAccounts({ ours, etcd }: MoveOptions): Promise<numb
   throw new KeychainError('CONDITION_FAILED', message);
 }
 
+/**
+ * Rejects with CONDITION_FAILED if a password has changed only in etcd: the old one would work again. Resolves with the users whose
+ * password was set in KeychainDB. Their two hashes have different salts, so nothing tells whether the passwords are equal.
+ */
+export async function comparePasswords({ ours, etcd }: MoveOptions): Promise<readonly string[]> {
+  const [own, theirs] = [[...(await ours.passwordSalts())], await etcd.passwordSalts()];
+  const changed = own.filter(([name, salt]) => salt !== undefined && salt !== theirs.get(name));
+  if (changed.length === 0) return own.flatMap(([name, salt]) => (salt === undefined ? name : []));
+  const names = changed.slice(0, 10).map(([name]) => name);
+  const message = `the password of ${names.join(', ')} has changed only in etcd: set it with \`keychaindb user passwd\`, too`;
+  throw new KeychainError('CONDITION_FAILED', message);
+}
+
 function factsOf({ isEnabled, users, roles }: Accounts): ReadonlyMap<string, string> {
   const text = (all: readonly string[]): string => JSON.stringify([...new Set(all)].sort());
   return new Map([

@@ -15,6 +15,7 @@ import type { Keys } from '../../gen/keychaindb/v1/kv.js';
 import type { KeyValue } from '../../gen/mvccpb/kv.js';
 import { type EtcdAddress, failureOf } from '../import/etcd-connection.js';
 import { EtcdSource } from '../import/etcd-source.js';
+import { saltsIn } from './etcd-passwords.js';
 import {
   appliedBy,
   creationOf,
@@ -48,6 +49,14 @@ export class RemoteEtcd extends EtcdSource implements EtcdStore {
 
   keysIn({ from, to }: Keys, revision: number): AsyncIterable<KeyValue> {
     return this.entries(revision, { from, to }, true);
+  }
+
+  async passwordSalts(): Promise<ReadonlyMap<string, string>> {
+    // A snapshot is that of one member. After a linearizable read, this member has every acknowledged change.
+    await this.newestRevision();
+    const stream = await this.connection.open(MaintenanceService.snapshot);
+    stream.end({});
+    return saltsIn(stream);
   }
 
   override async leases(): Promise<ReadonlySet<string>> {

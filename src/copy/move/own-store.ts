@@ -55,7 +55,8 @@ type Read =
   | 'changes'
   | 'leases'
   | 'lease'
-  | 'accounts';
+  | 'accounts'
+  | 'passwordSalts';
 
 function readsOf(client: KeychainClient): Pick<OwnStore, Read> {
   return {
@@ -91,6 +92,12 @@ function readsOf(client: KeychainClient): Pick<OwnStore, Read> {
         (await client.leases.get(id, slow).catch(ignoring('LEASE_NOT_FOUND'))) ?? {};
       return (
         lease && { ttlSeconds: lease.ttlSeconds, leftSeconds: Math.floor(lease.leftMs / 1_000) }
+      );
+    },
+    async passwordSalts() {
+      const { users = [] } = (await client.auth.save(slow)).saved ?? {};
+      return new Map(
+        users.map(({ name, password }) => [name, password ? password.salt?.bcrypt : '']),
       );
     },
     async accounts() {

@@ -13,6 +13,8 @@ export type Replay = Omit<ReplayRequest, 'request'>;
 /** Either store can be read, and can be the copy. */
 export interface Store extends Source {
   readonly name: 'etcd' | 'KeychainDB';
+  /** By user: the salt of bcrypt, which changes with the password; '' without a password; undefined if KeychainDB has hashed it. */
+  passwordSalts(): Promise<ReadonlyMap<string, string | undefined>>;
   /** The keys of a range in order, without their values. */
   keysIn(range: Keys, revision: number): AsyncIterable<Pick<KeyValue, 'key'>>;
   /** Applies consecutive revisions, each only if it is the next one. After a rejection the first ones may be applied. */
