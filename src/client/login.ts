@@ -46,7 +46,11 @@ export class Login {
       // The error of a cancelled write says whether it may have been applied.
       if (signal?.aborted) throw thrown;
       await unlessAborted(signal, () => this.renewToken(thrown, token, stillWaits));
-      return work();
+      // The head demands a user a moment before the other nodes take logins.
+      const isEnabling = token === undefined && this.#token === undefined && stillWaits();
+      if (!isEnabling) return work();
+      await pauseUnless(this.#clock, retryMs, this.#closed);
+      return this.during(work, stillWaits, signal);
     }
   }
 
