@@ -1,4 +1,4 @@
-import { combineLatest } from 'rxjs';
+import { combineLatest, of } from 'rxjs';
 import { dialedHere, isWildcard } from '../base/address.js';
 import { KeychainError } from '../base/errors.js';
 import { exitCodes } from '../base/exit-codes.js';
@@ -19,7 +19,7 @@ import { placementOf } from './flags/cluster-list.js';
 import type { FlagsOf } from './flags/command.js';
 import type { CoordinatorFlags, NodeFlags, ProxyFlags, ServerFlags } from './flags/role-flags.js';
 import { type limitFlags, timingOf } from './flags/role-flags.js';
-import { checkOpenAddress } from './flags/tls-flags.js';
+import { checkOpenAddress, guardsClients } from './flags/tls-flags.js';
 import { archiveOf, beforeFoundingOf } from './host/archive.js';
 import { checkKind, warnIfReadable, witnessDirectory } from './host/directories.js';
 import { keepEtcdOut } from './host/etcd-guard.js';
@@ -87,8 +87,9 @@ async function runServerOnce(flags: ServerFlags, signal: StopSignal): Promise<nu
     handshake.cluster.whenKnown(() => {
       all.cluster = handshake.cluster.hex;
     });
-    combineLatest({ isNodeReady: nodeReady$, checks: serverChecks$ }).subscribe((health) =>
-      all.setHealth(health),
+    const key$ = handshake.keys?.own$ ?? of(undefined);
+    combineLatest({ isNodeReady: nodeReady$, checks: serverChecks$, key: key$ }).subscribe(
+      (health) => all.setHealth(health),
     );
     return {
       siblings: siblingsOf(all.askAll),
@@ -103,7 +104,7 @@ async function runServerOnce(flags: ServerFlags, signal: StopSignal): Promise<nu
     timing: timingOf(flags),
     peers,
     coordinator: { ...raftOf(flags), cluster, beforeFounding },
-    node: { ...nodeOf({ ...flags, join: true }), archive },
+    node: { ...nodeOf({ ...flags, join: true }), archive, needsKey: guardsClients(flags) },
     proxy: { ...proxyOf(flags), clientUrls: flags.advertiseClientUrls },
   };
   const end = await serve(config, (flags.workers ?? 1) > 1 ? { ...host, workers } : host, signal);
@@ -150,7 +151,7 @@ export function proxyProcess(
   const { id, listen, coordinators } = flags;
   const host = realHost({ role: 'proxy', flags, worker, server: server?.id });
   if (cluster !== undefined) host.handshake.cluster.adopt(Buffer.from(cluster, 'hex'));
-  if (server !== undefined) host.network.streams.reach(server.address, server.localAddress);
+  if (server !== undefined) host.network.reach(server.address, server.localAddress);
   else if ((worker ?? 1) === 1) {
     const clients = { '--listen': listen };
     checkOpenAddress({ clients, processes: {} }, flags);

@@ -1,5 +1,6 @@
 import cluster from 'node:cluster';
 import { BehaviorSubject } from 'rxjs';
+import type { ClusterKey } from '../base/cluster-key.js';
 import { exitCodes } from '../base/exit-codes.js';
 import type { HealthCheck } from '../net/http/health.js';
 import { startServer } from '../server/roles/server.js';
@@ -32,10 +33,12 @@ export async function runWorker(): Promise<never> {
 async function work(): Promise<void> {
   const nearReady$ = new BehaviorSubject(false);
   const serverChecks$ = new BehaviorSubject<readonly HealthCheck[]>([]);
+  const key$ = new BehaviorSubject<ClusterKey | undefined>(undefined);
   const dismissed = new Promise<void>((resolve) => {
     process.on('message', (message: FromPrimary) => {
       if (message.type === 'stop') resolve();
       if (message.type === 'health') {
+        key$.next(message.key);
         nearReady$.next(message.isNodeReady);
         serverChecks$.next(message.checks);
       }
@@ -52,6 +55,7 @@ async function work(): Promise<void> {
   });
 
   const { config, host } = proxyProcess(plan, { nearReady$, serverChecks$ });
+  key$.subscribe((key) => key && host.handshake.keys?.take(key));
   const channel = new Channel(tell, gatheredMs, (question) => ownAnswer(question, host.telemetry));
   process.on('message', (message: FromPrimary) => {
     if (message.type === 'question' || message.type === 'answer') void channel.heard(message);

@@ -50,8 +50,9 @@ export async function listen(options: ListenOptions): Promise<Listener> {
   const protocols: Protocols = options.isHttp1Only
     ? { http1, http2: drop, frames: drop }
     : { http1, http2: http2.take, frames: framed.take };
+  const keys = options.operators === undefined ? options.handshake.keys : undefined;
   const port = await SharedPort.listen(address, flag, {
-    ...(security === undefined ? protocols : secured(protocols, refusals, { ...security, alpn })),
+    ...secured(protocols, refusals, security && { ...security, alpn }, keys),
     admits: options.admits,
   });
 

@@ -1,8 +1,9 @@
 import type { Socket } from 'node:net';
-import { createServer as createTlsServer, type SecureVersion } from 'node:tls';
+import { createServer as createTlsServer, type SecureVersion, type TlsOptions } from 'node:tls';
 import { noBytes } from '../base/bytes.js';
 import { httpNumber, KeychainError } from '../base/errors.js';
 import type { Access } from '../rpc/access.js';
+import type { KeyRing } from '../rpc/key-ring.js';
 import { closingOf, FrameConnection } from './frames/connection.js';
 import { firstHeaders } from './grpc/call.js';
 import { errorHeaders } from './grpc/errors.js';
@@ -15,6 +16,7 @@ import type { OpenStream } from './http2/server.js';
 import type { Protocols, TakeConnection, TlsConnections } from './shared-port.js';
 import { endGently } from './socket/sockets.js';
 import type { Certificates } from './tls/certificates.js';
+import { admitKeyed, keyedOptions } from './tls/keyed.js';
 import { peerOf } from './tls/peer.js';
 
 /** Milliseconds that a client may take to shake hands. */
@@ -33,43 +35,50 @@ export interface PortSecurity {
   readonly alpn?: string[] | undefined;
 }
 
-/** The protocols of an address behind TLS. */
-export function secured(inside: Protocols, refusals: Protocols, security: PortSecurity): Protocols {
-  const tls = { inside, open: terminator(security) };
-  return { ...(security.acceptsPlain ? inside : refusals), tls };
+/** The protocols of an address, behind TLS if it has certificates or may get a key. */
+export function secured(
+  inside: Protocols,
+  refusals: Protocols,
+  security: PortSecurity | undefined,
+  keys: KeyRing | undefined,
+): Protocols {
+  if (security === undefined && keys === undefined) return inside;
+  const tls = { inside, open: terminator(security ?? {}, keys) };
+  return { ...(security?.acceptsPlain === false ? refusals : inside), tls };
 }
 
-function terminator({
-  certificates,
-  ciphers,
-  maxVersion,
-  alpn,
-}: PortSecurity): TlsConnections['open'] {
+function terminator(
+  { certificates, ciphers, maxVersion, alpn }: Partial<PortSecurity>,
+  keys: KeyRing | undefined,
+): TlsConnections['open'] {
+  const context = (): TlsOptions => ({
+    ...certificates?.contents,
+    ...(keys && keyedOptions(keys)),
+    ciphers,
+    maxVersion,
+  });
   /** Connections that are shaking hands, by the address of the client. */
   const opening = new Map<string, TakeConnection>();
   const addressOf = (socket: Socket): string => `${socket.remoteAddress} ${socket.remotePort}`;
   const server = createTlsServer({
-    ...certificates.contents,
-    ciphers,
-    maxVersion,
+    ...context(),
     // A proxy that offers both may carry gRPC, which needs h2. The routes work over both.
     ALPNProtocols: alpn ?? ['h2', 'http/1.1'],
     handshakeTimeout: handshakeMs,
-    requestCert: certificates.contents.ca !== undefined,
+    requestCert: certificates?.contents.ca !== undefined,
     // `Access` refuses a wrong certificate with a reason: a client would learn nothing from a handshake that fails.
     rejectUnauthorized: false,
   });
   server.on('secureConnection', (socket) => {
     const take = opening.get(addressOf(socket));
     // Read now: this also clears the error that OpenSSL keeps of an untrusted certificate, which would fail the first read.
-    peerOf(socket, certificates.naming);
-    if (take === undefined) socket.destroy();
+    peerOf(socket, certificates?.naming);
+    const isKeyed = keys !== undefined && admitKeyed(socket);
+    if (take === undefined || (!isKeyed && certificates === undefined)) socket.destroy();
     else take(socket);
   });
   server.on('tlsClientError', (_error, socket) => socket.destroy());
-  certificates.whenChanged(() =>
-    server.setSecureContext({ ...certificates.contents, ciphers, maxVersion }),
-  );
+  certificates?.whenChanged(() => server.setSecureContext(context()));
   return (socket, opened) => {
     const client = addressOf(socket);
     opening.set(client, opened);

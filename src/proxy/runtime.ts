@@ -44,7 +44,7 @@ import { pings } from '../rpc/streams/pings.js';
 import { contextBytes } from '../rpc/streams/trace-context.js';
 import { allViews$, type ViewSources } from './coordinator-views.js';
 import { FairQueue } from './fair-queue.js';
-import { Logins, type Resend } from './login/logins.js';
+import { type Enabling, Logins, type Resend } from './login/logins.js';
 import type { NodeLinkOptions } from './node-link.js';
 import { runAsRead } from './read-only-txn.js';
 import { RecentAnswers } from './recent-answers.js';
@@ -83,6 +83,7 @@ export interface ProxyOptions {
   readonly limits: OperationLimits;
   /** By default it does. */
   readonly certificateNamesUser?: boolean;
+  readonly enabling?: Enabling | undefined;
   /** Tell the head who has sent each write (A2); by default true. */
   readonly authors?: boolean | undefined;
   readonly telemetry?: ProxyTelemetry;
@@ -168,6 +169,7 @@ class RunningProxy implements ProxyHandle {
       random: options.random,
       audit: options.telemetry?.audit,
       meter: options.telemetry?.clients,
+      enabling: options.enabling,
       namesUsers: options.certificateNamesUser,
       route: (operation, edge, resend, client) => this.#route(operation, edge, resend, client),
     });

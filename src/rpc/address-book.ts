@@ -38,6 +38,8 @@ export class AddressBook {
   readonly #clock: Pick<Clock, 'after'>;
   #listed: readonly Listed[] = [];
   #servers: ReadonlyMap<string, string> = new Map();
+  #named: readonly string[] = [];
+  #group: readonly string[] = [];
   #view: View | undefined;
   #coordinators: readonly string[] = [];
   /** By address, the id that has advertised it last. Views do not list separate coordinators. */
@@ -52,9 +54,10 @@ export class AddressBook {
     this.#clock = clock;
   }
 
-  /** @param servers host:port by id, from the flags */
-  list(servers: ReadonlyMap<string, string>): void {
+  /** @param servers host:port by id, from the flags @param named host:port of all processes that the flags name */
+  list(servers: ReadonlyMap<string, string>, named: readonly string[] = []): void {
     this.#servers = servers;
+    this.#named = named;
   }
 
   /** Keeps the newest view that any role of this process has seen. */
@@ -79,6 +82,27 @@ export class AddressBook {
     const former = (removed?.members ?? []).filter((each) => each.id === id);
     const all = [...listed, ...announced, ...former].map(({ address }) => address);
     return [...new Set([...all, this.#servers.get(id) ?? ''])].filter((address) => address !== '');
+  }
+
+  /** @param addresses host:port of the members of this process's Raft group */
+  knowGroup(addresses: readonly string[]): void {
+    this.#group = addresses;
+  }
+
+  /** K3: host:port of all processes that an operator has placed, and has not removed since. */
+  get placed(): ReadonlySet<string> {
+    const { members = [], others = [], witness, removed, etcdMembers } = this.#view ?? {};
+    const gone = (removed?.members ?? []).flatMap(({ id, address }) => [
+      address,
+      this.#servers.get(id),
+    ]);
+    const named = [...this.#named, ...this.#coordinators, ...this.#group];
+    const listed = [members, others, witness ?? [], etcdMembers?.members ?? []].flat();
+    const all = [
+      ...listed.map(({ address }) => address),
+      ...named.filter((at) => !gone.includes(at)),
+    ];
+    return new Set(all.filter((address) => address !== ''));
   }
 
   /** @param nodes of the newest view */

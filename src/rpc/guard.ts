@@ -12,7 +12,7 @@ import { certifiedToken } from './certified-user.js';
 import { type Handshake, ownClusterHeader, versionHeader } from './handshake.js';
 import type { Peer } from './identity.js';
 import type { Method, StreamMethod, UnaryMethod } from './method.js';
-import type { Rule } from './rules.js';
+import { forClients, type Rule } from './rules.js';
 import type { Channel, ChannelHandler } from './streams/channel.js';
 import { forced, parseTraceparent, traceIdOf } from './streams/trace-context.js';
 
@@ -67,13 +67,14 @@ export class Guard {
     return { peer, account: new Account(this.options.memory, disconnect) };
   }
 
-  /** Checks certificate, protocol version and cluster, and gives the call its token and trace. Returns the refusal, if there is one. */
+  /** Checks certificate or key, protocol version and cluster, and gives the call its token and trace. Returns the refusal, if there is one. */
   admit(call: Call, path: string, rule: Rule | undefined): KeychainError | undefined {
     const { access, random, operators } = this.options;
     const { peer } = call.connection;
     const isOfProcess = rule?.isInternal === true || call.header(versionHeader) !== undefined;
     const refusal =
       access?.refusal(peer, path, rule, call.transport) ??
+      (this.#isKeyMissing(peer, rule) ? this.#keyNeeded(isOfProcess) : undefined) ??
       (isOfProcess && rule?.crossesClusters !== true ? this.#meet(call) : undefined);
     if (refusal !== undefined) return refusal;
 
@@ -110,7 +111,40 @@ export class Guard {
     this.#streams.add(drain);
     call.whenGone(() => this.#streams.delete(drain));
     this.#checkAgain(call, channel);
+    this.#endWhenClosed(method, call, channel);
     return handler;
+  }
+
+  /** K2: does the call need the cluster key once this process is closed? */
+  #needsKey({ hasTls }: Peer, rule: Rule | undefined): boolean {
+    const isOpen = rule?.isPublic === true || rule?.isKeyless === true || rule === forClients;
+    return !hasTls && !isOpen && this.options.operators === undefined;
+  }
+
+  #isKeyMissing(peer: Peer, rule: Rule | undefined): boolean {
+    return this.options.handshake.keys?.isClosed === true && this.#needsKey(peer, rule);
+  }
+
+  /** NO_LEADER tells a process that nothing was done, and that it may try again. */
+  #keyNeeded(isOfProcess: boolean): KeychainError {
+    const { said, cluster } = this.options.handshake;
+    const { process = '' } = said;
+    const closed = `the peer port of ${process} is closed to all that lack the cluster key`;
+    if (!isOfProcess)
+      return new KeychainError('CERTIFICATE_NEEDED', `${closed}: use an address for clients`);
+    const metadata = { needs: 'key', process, cluster: cluster.hex };
+    return new KeychainError('NO_LEADER', `${closed} (docs/security.md)`, metadata);
+  }
+
+  #endWhenClosed({ rule }: StreamMethod, call: Call, channel: Channel<unknown>): void {
+    const { keys } = this.options.handshake;
+    if (keys === undefined || !this.#needsKey(call.connection.peer, rule)) return;
+    const end = (): void => {
+      const refusal = this.#keyNeeded(call.header(versionHeader) !== undefined);
+      channel.close(refusal.message, refusal);
+    };
+    if (keys.isClosed) end();
+    else call.whenGone(keys.whenClosed(end));
   }
 
   /** R34: a stream that was admitted before this process knew its cluster may turn out to come from a stranger. */

@@ -2,6 +2,7 @@ import type { Clock } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { plain } from '../base/terminal-text.js';
 import { AddressBook, type Introduced } from './address-book.js';
+import { KeyRing } from './key-ring.js';
 import { TransportError } from './network.js';
 import { OwnCluster } from './own-cluster.js';
 import {
@@ -55,6 +56,8 @@ export interface HandshakeOptions {
   /** Called once for each peer that is refused, or refuses this process; not for each try. */
   readonly refused: (peer: RefusedPeer) => void;
   readonly version?: ProtocolVersion;
+  /** The peers need no certificate, so the cluster may close itself with a key. */
+  readonly usesKey?: boolean;
 }
 
 /**
@@ -64,6 +67,7 @@ export interface HandshakeOptions {
 export class Handshake {
   readonly cluster: OwnCluster;
   readonly peers: AddressBook;
+  readonly keys: KeyRing | undefined;
   #said: Said;
   #headers: Readonly<Record<string, string>>;
   readonly #own: { readonly process: string; readonly version: ProtocolVersion };
@@ -78,6 +82,7 @@ export class Handshake {
     this.#headers = headersOf(this.#said);
     this.cluster = new OwnCluster(options.clock);
     this.peers = new AddressBook(options.clock);
+    this.keys = options.usesKey ? new KeyRing(this.cluster) : undefined;
     this.cluster.whenKnown(() => this.#say({ cluster: this.cluster.hex }));
   }
 

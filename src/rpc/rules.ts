@@ -2,6 +2,7 @@ import type { MethodDefinition } from '@grpc/grpc-js';
 import { ArchiveService } from '../gen/keychaindb/v1/archive.js';
 import { ChainService } from '../gen/keychaindb/v1/chain.js';
 import { CoordinatorService } from '../gen/keychaindb/v1/coordinator.js';
+import { KeyExchangeService } from '../gen/keychaindb/v1/key.js';
 import { KVService } from '../gen/keychaindb/v1/kv.js';
 import { type RaftMessage, RaftService } from '../gen/keychaindb/v1/raft.js';
 import { RecoveryService } from '../gen/keychaindb/v1/recovery.js';
@@ -23,6 +24,8 @@ export interface Rule {
   readonly isInternal?: true;
   /** The call has no handshake, so processes of other clusters get an answer (R36). */
   readonly crossesClusters?: true;
+  /** It is made without the cluster key, and a closed process answers it (K2). */
+  readonly isKeyless?: true;
   /** A dialer talks only to a process with one of these roles. */
   readonly answerers: readonly CertifiedRole[];
   /** A node may make this call only for itself: the request names it. */
@@ -87,6 +90,13 @@ const betweenNodes = {
   answererIn: senderOf,
 } as const;
 
+const forKeys = {
+  callers: ['coordinator', 'node', 'proxy'],
+  answerers: ['coordinator', 'node'],
+  crossesClusters: true,
+  isKeyless: true,
+} as const;
+
 /** One rule for each call of our own services. A call without a rule is refused (test/rpc/access.test.ts). */
 const rules: ReadonlyMap<string, Rule> = new Map([
   rule(ChainService.follow, betweenNodes),
@@ -106,8 +116,11 @@ const rules: ReadonlyMap<string, Rule> = new Map([
 
   rule(RaftService.messages, { ...betweenCoordinators, callerIn: voterOf, answererIn: voterOf }),
   rule(RaftService.prepareRecords, betweenCoordinators),
-  rule(RaftService.meet, { ...betweenCoordinators, crossesClusters: true }),
+  rule(RaftService.meet, { ...betweenCoordinators, crossesClusters: true, isKeyless: true }),
   rule(RaftService.probeAddress, betweenCoordinators),
+
+  rule(KeyExchangeService.getKey, forKeys),
+  rule(KeyExchangeService.getPublicKey, forKeys),
 
   rule(CoordinatorService.heartbeat, {
     callers: ['node'],

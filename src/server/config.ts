@@ -85,6 +85,8 @@ export interface NodeConfig
   readonly dataDir: string;
   readonly zone?: string | undefined;
   readonly archive?: ArchiveConfig | undefined;
+  /** K1: the flags keep strangers from the addresses for clients, so the peer port must close even without users. */
+  readonly needsKey?: boolean;
 }
 
 export interface ProxyConfig {

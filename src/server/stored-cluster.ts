@@ -1,3 +1,4 @@
+import { of } from 'rxjs';
 import { noBytes, toHex } from '../base/bytes.js';
 import type { Cancel } from '../base/clock.js';
 import { KeychainError, leaveDamage } from '../base/errors.js';
@@ -65,6 +66,14 @@ export function keepAddresses(folder: DataFolder, { handshake: { peers }, fatal 
   const store = (): void => void folder.storeAddresses(peers.working).catch(fatal);
   if (JSON.stringify(peers.working) !== JSON.stringify(folder.addresses)) store();
   return peers.whenChanged(store);
+}
+
+/** K1: keeps the cluster key in this directory. A process whose peers need certificates deletes it. Cancel that before its store closes. */
+export function keepKey(folder: DataFolder, { handshake: { keys }, fatal }: Host): Cancel {
+  const keeping = (keys?.own$ ?? of(undefined)).subscribe((key) => {
+    if (key?.secret !== folder.key?.secret) folder.storeKey(key).catch(fatal);
+  });
+  return () => keeping.unsubscribe();
 }
 
 /** May node and proxy follow the coordinator at this address, which shows a view of this cluster? */

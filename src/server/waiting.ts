@@ -25,13 +25,15 @@ const newReasonMs = 3_000;
 /** Milliseconds between lines with the same reason. */
 const sameReasonMs = 30_000;
 
+type Named = Pick<Intent, 'id' | 'address' | 'wantsSpare'>;
+
+export function addCommand({ id, address, wantsSpare }: Named): string {
+  return commandLine(['member', 'add', ...(wantsSpare ? ['--spare'] : [])], [id, address]);
+}
+
 /** S5: what a removed server says to its log, to health checks and to clients. */
-export function removalNotice(own: Pick<Intent, 'id' | 'address' | 'wantsSpare'>): string {
-  const add = commandLine(
-    ['member', 'add', ...(own.wantsSpare ? ['--spare'] : [])],
-    [own.id, own.address],
-  );
-  return `it was removed from the cluster, and stays out. Stop it, or let it join again with \`${add}\``;
+export function removalNotice(own: Named): string {
+  return `it was removed from the cluster, and stays out. Stop it, or let it join again with \`${addCommand(own)}\``;
 }
 
 /** Why a server waits. It is logged if the wait lasts, and as a warning if it lasts long. */

@@ -28,7 +28,7 @@ import { RecoveryService } from '../../src/gen/keychaindb/v1/recovery.js';
 import { TelemetryService } from '../../src/gen/keychaindb/v1/telemetry.js';
 import { ElectionClient, ElectionService } from '../../src/gen/v3electionpb/election.js';
 import { LockService } from '../../src/gen/v3lockpb/lock.js';
-import { clientFor, enableUsers, startLab } from '../support/labs.js';
+import { clientFor, enableUsers, planLab, startLab } from '../support/labs.js';
 import { refusal } from '../support/refusal.js';
 
 /*
@@ -253,9 +253,7 @@ const ofLocks: Readonly<Record<string, Rule>> = {
 };
 
 const proxy = new Client(address, credentials.createInsecure());
-const node = new Client(lab.of('node')[0]?.grpc ?? '', credentials.createInsecure());
 t.teardown(() => proxy.close());
-t.teardown(() => node.close());
 
 /** 'served', although the answer may be an error of another sort, or what the caller lacks. */
 function call(
@@ -263,6 +261,7 @@ function call(
   method: MethodDefinition<unknown, unknown>,
   fields: Fields,
   caller: Caller,
+  deadline = Number.POSITIVE_INFINITY,
 ): Promise<string> {
   const { path, requestSerialize, requestDeserialize, responseDeserialize } = method;
   const metadata = new Metadata();
@@ -273,6 +272,7 @@ function call(
     requestSerialize,
     responseDeserialize,
     metadata,
+    { deadline },
   );
   // An empty message has the default of each field.
   stream.write({ ...(requestDeserialize(empty) as Fields), ...fields });
@@ -292,9 +292,12 @@ function call(
   }).finally(() => stream.cancel());
 }
 
+let lacksQuorum = false;
+
 function verdictIn(said: string): string {
   if (/PERMISSION_DENIED|permission denied|NOT_PERMITTED/.test(said)) return 'no right';
   if (/needs a user|user name is empty/.test(said)) return 'no login';
+  if (lacksQuorum && /UNAVAILABLE|DEADLINE|NOT_SERVING/.test(said)) return 'no answer';
   return /UNAUTHENTICATED|invalid auth token|TOKEN_INVALID/.test(said) ? 'bad token' : 'served';
 }
 
@@ -309,7 +312,6 @@ function expected(right: string, caller: Caller, place: Place): string {
 
 const tables = [
   ['our calls', proxy, [KVService], ours],
-  ['our calls at a node', node, [KVService], ours],
   [
     'calls of operators',
     proxy,
@@ -325,7 +327,7 @@ const tables = [
   ['locks and elections of etcd', proxy, [LockService, ElectionService], ofLocks],
 ] as const;
 
-t.test('every service has a table, unless certificates alone decide on its calls', async (t) => {
+t.test('every service has a table, unless only peers call it', async (t) => {
   const folder = new URL('../../src/gen/', import.meta.url);
   const listed = new Set(tables.flatMap(([, , services]): readonly unknown[] => services));
   const others: string[] = [];
@@ -338,6 +340,7 @@ t.test('every service has a table, unless certificates alone decide on its calls
   t.same(others.sort(), [
     'ChainService',
     'HealthService',
+    'KeyExchangeService',
     'RaftService',
     'ServerReflectionService',
     'ServerService',
@@ -514,4 +517,39 @@ t.test('locks and elections of etcd wait for changes with the rights of the call
   t.equal(`${Buffer.from((await leaders.next()).value.kv.value)}`, 'first');
   await proclaim('second');
   t.equal(`${Buffer.from((await leaders.next()).value.kv.value)}`, 'second');
+});
+
+t.test('without a quorum, a stranger gets only what needs no right', async (t) => {
+  const pair = await planLab(t, { count: 2 });
+  await pair.launch();
+  await enableUsers(pair.client({ timeoutMs: 30_000 }));
+  await pair.kill('s1', 'SIGINT');
+  await pair.killAll();
+  pair.start('s1');
+  await pair.logs('s1', /no majority/);
+  lacksQuorum = true;
+  const { grpc } = pair.named('s1');
+  const client = new Client(grpc, credentials.createInsecure());
+  t.teardown(() => client.close());
+  const calls = tables.flatMap(([, , services, rules]) =>
+    services
+      .flatMap((service) => Object.entries(service as object))
+      .map(async ([method, definition]) => {
+        const [right, request] = rules[method] === 'elsewhere' ? [] : (rules[method] ?? []);
+        if (request === undefined || right === 'none') return [];
+        const fields = typeof request === 'function' ? request('inside', undefined) : request;
+        const seen = await call(client, definition, fields, 'nobody', Date.now() + 4_000);
+        return seen === 'served' ? definition.path : [];
+      }),
+  );
+  const routed = Object.entries(ofRoutes).map(async ([route, [right, request]]) => {
+    if (right === 'none') return [];
+    const [[method = '', path], [rest, body = null]] = [route.split(' '), request('inside')];
+    const signal = AbortSignal.timeout(4_000);
+    const answer = await fetch(`http://${grpc}${path}${rest}`, { method, body, signal })
+      .then(async (each) => (each.ok ? each.text() : undefined))
+      .catch(() => undefined);
+    return answer === undefined || answer.includes('"error"') ? [] : route;
+  });
+  t.same((await Promise.all([...calls, ...routed])).flat(), []);
 });

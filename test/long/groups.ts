@@ -16,6 +16,7 @@ export const groups: Readonly<Record<string, readonly string[]>> = {
     'operating-network',
     'operating-recovery',
     'cluster-flag',
+    'closed-lives',
     'witness',
     'member-trim',
     'bootstrap',

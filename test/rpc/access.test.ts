@@ -163,6 +163,8 @@ const callersOf: Readonly<Record<string, string>> = {
   'Raft/PrepareRecords': 'server coordinator',
   'Raft/ProbeAddress': 'server coordinator',
   'Raft/Meet': 'server coordinator',
+  'KeyExchange/GetKey': 'server coordinator node proxy',
+  'KeyExchange/GetPublicKey': 'server coordinator node proxy',
   'Coordinator/Heartbeat': 'server node',
   'Coordinator/WatchViews': processes,
   'Coordinator/GetMembers': processes,

@@ -102,7 +102,12 @@ export class OldCluster {
   }
 
   async join(id: string, program = main): Promise<void> {
-    await this.lab.addServer(id);
+    const { lab } = this;
+    await lab.addServer(id);
+    if (this.login.length > 0 && lab.tls === undefined) {
+      for (const other of lab.ids) if (other !== id) await lab.logs(other, /peer port is closed/);
+      await this.command('chain', 'add', id, lab.peer(id));
+    }
     await this.#launch([id], program);
     await this.lab.serving(this.lab.ids);
   }

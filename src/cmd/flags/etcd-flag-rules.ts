@@ -57,10 +57,8 @@ const peerUrl =
 
 function clientUrls(value: string): Verdict {
   if (/unixs:\/\//i.test(value)) return { refused: 'a Unix socket has no TLS: use unix://' };
-  if (/(http|unix):\/\//i.test(value) && /https:\/\//i.test(value))
-    return {
-      refused: 'all addresses have TLS, or none; --listen-metrics-urls gives probes a plain port',
-    };
+  if (/unix:\/\//i.test(value) && /https:\/\//i.test(value))
+    return { refused: 'a Unix socket has no TLS, and cannot stand beside https://' };
   const [first = '', ...others] = new Set(list(value));
   return [`--listen=${first}`, ...(others.length > 0 ? [`--extra-listen=${others.join()}`] : [])];
 }

@@ -6,6 +6,7 @@ import {
   hostPort,
   hostPorts,
   initialCluster,
+  list,
   switchValue,
 } from './parsers.js';
 
@@ -131,7 +132,7 @@ const addressParsers: readonly unknown[] = [
   initialCluster,
 ];
 
-/** Keeps `https` of `HttpsFlags` true, whether the address comes from a flag, a variable or the configuration file. */
+/** Keeps the `HttpsFlags` true, whether the address comes from a flag, a variable or the configuration file. */
 function recordHttps(command: Command, option: Option): void {
   const { parseArg, long } = option;
   if (parseArg === undefined || !addressParsers.includes(parseArg)) return;
@@ -141,11 +142,29 @@ function recordHttps(command: Command, option: Option): void {
     const others = before?.filter((name) => name !== long);
     const https = /https:\/\//i.test(text) ? [...(others ?? []), long] : others;
     if (https !== undefined) command.setOptionValue('https', https);
+    if (listenFlags.includes(long)) recordPlain(command, `${long}`, text);
     return value;
   });
 }
 
+const listenFlags: readonly unknown[] = ['--listen', '--extra-listen', '--peer-listen'];
+
+function recordPlain(command: Command, flag: string, text: string): void {
+  const plain = list(text).flatMap((item) => (/^http:\/\//i.test(item) ? hostPort(item) : []));
+  const former: HttpsFlags['plain'] = command.getOptionValue('plain');
+  if (plain.length > 0 || former !== undefined)
+    command.setOptionValue('plain', { ...former, [flag]: plain });
+}
+
+/** Was this address of a flag given with http://? A worker may have another port for --listen than the flag had. */
+export function isPlain({ plain }: HttpsFlags, flag: string, address = ''): boolean {
+  const given = plain?.[flag] ?? [];
+  return flag === '--extra-listen' ? given.includes(address) : given.length > 0;
+}
+
 export interface HttpsFlags {
+  /** By flag, the addresses to listen at that were given with http://. They have no TLS, by the user's choice. */
+  readonly plain?: Readonly<Record<string, readonly string[]>>;
   /** The flags, such as "--endpoints", that got an address with https://. That asks for TLS. */
   readonly https?: readonly string[];
 }

@@ -97,7 +97,7 @@ export function clientAddress(text: string): string {
 }
 
 export function clientAddresses(text: string): readonly string[] {
-  return addressList(text).map(clientAddress);
+  return addressList(text, true).map(clientAddress);
 }
 
 /** Reads URLs that clients can dial. */
@@ -132,8 +132,8 @@ export function initialCluster(text: string): ReadonlyMap<string, string> {
   return members;
 }
 
-function addressList(text: string): readonly string[] {
-  if (/http:\/\//i.test(text) && /https:\/\//i.test(text)) {
+function addressList(text: string, mayMix = false): readonly string[] {
+  if (/http:\/\//i.test(text) && /https:\/\//i.test(text) && !mayMix) {
     throw new InvalidArgumentError('http:// and https:// cannot be mixed.');
   }
   const items = list(text);

@@ -3,8 +3,9 @@ import { InvalidArgumentError } from 'commander';
 import { addressOf, isLoopback, socketFileOf } from '../../base/address.js';
 import { KeychainError } from '../../base/errors.js';
 import type { CertificateFiles } from '../../net/tls/certificates.js';
-import type { ClientAuth } from '../../rpc/client-auth.js';
+import { type ClientAuth, needsCertificate } from '../../rpc/client-auth.js';
 import type { FlagsOf } from './command.js';
+import { isPlain } from './flag-input.js';
 import { list } from './parsers.js';
 
 /** TLS of a process. The names are those of etcd. */
@@ -131,7 +132,7 @@ export function tlsFilesOf(flags: TlsFlags): TlsFiles {
     clients: cert === undefined ? undefined : clients,
     // Without a CA, a process could not know the others: the certificate is for clients alone.
     processes:
-      peerTrustedCaFile === undefined
+      peerTrustedCaFile === undefined || isPlain(flags, '--peer-listen')
         ? undefined
         : { cert: peerCertFile, key: peerKeyFile, ca: peerTrustedCaFile, minVersion, serverNames },
   };
@@ -156,27 +157,62 @@ function need(value: unknown, name: string, given: unknown, giver: string): void
 
 type Addresses = Readonly<Record<string, string>>;
 
+/** K1: would a peer port without the cluster key be more open than the addresses for clients? */
+export function guardsClients(
+  flags: TlsFlags & {
+    readonly listen: string;
+    readonly peerListen: string;
+    readonly extraListen?: readonly string[];
+  },
+): boolean {
+  const hasCa = tlsFilesOf(flags).clients?.ca !== undefined;
+  if (hasCa && flags.acceptPlain !== true && needsCertificate(clientAuthOf(flags))) return true;
+  return [flags.listen, ...(flags.extraListen ?? [])].every(isLocal) && !isLocal(flags.peerListen);
+}
+
+function isLocal(address: string): boolean {
+  return socketFileOf(address) !== undefined || isLoopback(addressOf(address).host);
+}
+
 /**
  * Every program that reaches an address may do everything, unless that address asks for a certificate. Throws BAD_REQUEST if such an
- * address lies beyond loopback, and the user has not chosen that with --insecure, or with https:// for TLS without a CA.
+ * address lies beyond loopback, and the user has not chosen that with --insecure, with http://, or with https:// for TLS without a CA.
  * @param addresses for clients and for processes, by their flags
  */
 export function checkOpenAddress(
   addresses: Readonly<Record<keyof TlsFiles, Addresses>>,
   flags: TlsFlags & { readonly extraListen?: readonly string[] },
 ): void {
-  if (flags.insecure === true) return;
   const files = tlsFilesOf(flags);
   const extra = (flags.extraListen ?? []).map((address) => ['--extra-listen', address] as const);
+  const clients = [...Object.entries(addresses.clients), ...extra];
+  const processes = Object.entries(addresses.processes);
+  const forPeers =
+    flags.peerTrustedCaFile ?? (clients.length > 0 ? undefined : flags.trustedCaFile);
+  refuseIdleCa('--trusted-ca-file', flags.trustedCaFile, clients, flags);
+  refuseIdleCa('--peer-trusted-ca-file', forPeers, processes, flags);
+  if (flags.insecure === true) return;
   const open = [
-    ...[...Object.entries(addresses.clients), ...extra].filter(
-      ([flag]) => files.clients?.ca === undefined && !flags.https?.includes(flag),
-    ),
-    ...(files.processes === undefined ? Object.entries(addresses.processes) : []),
+    ...clients.filter(([flag]) => files.clients?.ca === undefined && !flags.https?.includes(flag)),
+    ...(files.processes === undefined ? processes : []),
   ];
   for (const [flag, address] of open) {
-    if (socketFileOf(address) !== undefined || isLoopback(addressOf(address).host)) continue;
-    const message = `everybody who reaches ${address} (${flag}) may read, change and delete all data: use TLS with --trusted-ca-file (docs/security.md), listen on 127.0.0.1, or accept it with --insecure`;
+    if (isLocal(address) || isPlain(flags, flag, address)) continue;
+    const message = `everybody who reaches ${address} (${flag}) may read, change and delete all data: use TLS with --trusted-ca-file (docs/security.md), listen on 127.0.0.1, or accept it with http:// or --insecure`;
     throw new KeychainError('BAD_REQUEST', message, { flag });
   }
+}
+
+/** A setting that keeps strangers out is never ignored. Release 0.6.0 served TLS at such addresses, and an upgrade must not open them. */
+function refuseIdleCa(
+  name: string,
+  file: string | undefined,
+  addresses: readonly (readonly [flag: string, address: string])[],
+  flags: TlsFlags,
+): void {
+  const [flag] = addresses[0] ?? [];
+  if (file === undefined || flag === undefined) return;
+  if (!addresses.every((each) => isPlain(flags, ...each))) return;
+  const message = `${name} would keep nobody out, because http:// in ${flag} means no TLS: write https://, or remove the CA`;
+  throw new KeychainError('BAD_REQUEST', message, { flag });
 }

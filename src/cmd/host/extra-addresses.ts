@@ -1,5 +1,6 @@
 import type { Endpoint, Listener } from '../../net/http/endpoint.js';
 import type { FlagsOf } from '../flags/command.js';
+import { isPlain } from '../flags/flag-input.js';
 import type { extraListenFlags } from '../flags/role-flags.js';
 
 export type ExtraListenFlags = FlagsOf<typeof extraListenFlags>;
@@ -12,15 +13,17 @@ const metricsFlag = '--listen-metrics-urls';
  */
 export async function listenForClients(
   whole: Endpoint,
-  { extraListen = [], listenMetricsUrls = [], https = [], httpApi }: ExtraListenFlags,
+  flags: ExtraListenFlags,
   listen: (endpoint: Endpoint, isPlain?: boolean) => Promise<Listener>,
 ): Promise<Listener> {
+  const { extraListen = [], listenMetricsUrls = [], https = [], httpApi } = flags;
   const routes = whole.http?.routes.filter(({ isHealth, isPublic }) => isHealth || isPublic) ?? [];
   const endpoint = httpApi === false ? { ...whole, http: { routes } } : whole;
-  const main = await listen(endpoint);
+  const main = await listen(endpoint, isPlain(flags, endpoint.flag));
   const all = [main];
+  const flag = '--extra-listen';
   for (const address of extraListen)
-    all.push(await listen({ ...endpoint, address, flag: '--extra-listen' }));
+    all.push(await listen({ ...endpoint, address, flag }, isPlain(flags, flag, address)));
   const monitors = {
     ...endpoint,
     flag: metricsFlag,

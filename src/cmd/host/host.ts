@@ -26,8 +26,9 @@ import { Traces } from '../../telemetry/traces.js';
 import { Traffic } from '../../telemetry/traffic.js';
 import { WallTime } from '../../telemetry/wall-time.js';
 import type { WarnedFlags } from '../flags/doubtful-input.js';
+import { isPlain } from '../flags/flag-input.js';
 import type { TelemetryFlags } from '../flags/role-flags.js';
-import { clientAuthOf, type TlsFlags } from '../flags/tls-flags.js';
+import { clientAuthOf, type TlsFlags, tlsFilesOf } from '../flags/tls-flags.js';
 import { fatal } from '../terminal/process.js';
 import { tuneV8 } from '../v8/tuning.js';
 import { ConnectionLimit } from './connection-limit.js';
@@ -64,6 +65,7 @@ export function realHost(options: HostOptions): ProcessHost & { readonly network
     process: `${role} ${flags.id}`,
     clock,
     version: protocol,
+    usesKey: tlsFilesOf(flags).processes === undefined || flags.acceptPlain === true,
     refused: ({ process, version, message, remedy }) =>
       log.error({ reason: 'VERSION_UNKNOWN', process, version }, `${message}; ${remedy}`),
   });
@@ -89,7 +91,7 @@ export function realHost(options: HostOptions): ProcessHost & { readonly network
   const certificates = [tls.clients, tls.processes].flatMap((each) => each?.certificates ?? []);
   const { health, reserveHeap } = processHealth({ clock, connections, certificates });
   metrics.table(healthMetrics, health);
-  const listenAt = async (endpoint: Endpoint, isPlain = false): Promise<Listener> => {
+  const listenAt = async (endpoint: Endpoint, lacksTls = false): Promise<Listener> => {
     const { address, flag } = endpoint;
     await untilOwnAddress({ address, flag, clock, warn });
     const from = endpoint.operators === undefined ? 'process' : 'client';
@@ -100,7 +102,7 @@ export function realHost(options: HostOptions): ProcessHost & { readonly network
       memory,
       random,
       handshake,
-      security: isPlain ? undefined : security,
+      security: lacksTls ? undefined : security,
       admits,
     });
   };
@@ -117,7 +119,7 @@ export function realHost(options: HostOptions): ProcessHost & { readonly network
     life$: meteredLife(metrics),
     telemetry,
     hasPeerTls: tls.processes !== undefined,
-    hasClientTls: tls.clients !== undefined,
+    hasClientTls: tls.clients !== undefined && !isPlain(flags, '--listen'),
     clientAuth: clientAuthOf(flags),
     listen: (endpoint) =>
       endpoint.operators === undefined

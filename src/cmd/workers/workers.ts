@@ -1,6 +1,7 @@
 import cluster, { type Worker } from 'node:cluster';
 import { fileURLToPath } from 'node:url';
 import { type Cancel, systemClock } from '../../base/clock.js';
+import type { ClusterKey } from '../../base/cluster-key.js';
 import { exitCodes } from '../../base/exit-codes.js';
 import { say } from '../../base/terminal-text.js';
 import { installedVersion, version } from '../../base/version.js';
@@ -58,6 +59,7 @@ interface ServerHealth {
   /** The node of the server serves, or is a spare that is current. */
   readonly isNodeReady: boolean;
   readonly checks: readonly HealthCheck[];
+  readonly key?: ClusterKey | undefined;
 }
 
 /**

@@ -1,5 +1,6 @@
 import { mkdir } from 'node:fs/promises';
 import { toHex } from '../../base/bytes.js';
+import type { ClusterKey } from '../../base/cluster-key.js';
 import { KeychainError, leaveDamage } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
 import { spaceOf, storeBytes } from '../engine/disk-space.js';
@@ -57,6 +58,7 @@ export interface Identity {
   readonly contact?: Contact;
   /** By name, the IP address at which a peer has answered last (N6). */
   readonly addresses?: Readonly<Record<string, string>>;
+  readonly key?: ClusterKey | undefined;
   readonly founding?: Founding;
   /** Hex of a `Succession`: the server has left its cluster, and its stores have yet to follow (R36). */
   readonly succession?: string | undefined;
@@ -65,6 +67,8 @@ export interface Identity {
 
 /** What a server must know again at its next start. */
 export interface Notes {
+  /** host:port at which this node ran last. Unlike the view, it outlasts an emptied store (S2). */
+  readonly address?: string;
   /** When this node began with an empty directory in place of one that the cluster knew, in wall milliseconds. */
   readonly replacedAt?: number;
   /** This coordinator has found that its store is an older copy. It must never vote with it again. */
@@ -221,6 +225,14 @@ export class DataFolder {
 
   storeAddresses(addresses: NonNullable<Identity['addresses']>): Promise<void> {
     return this.#write({ addresses });
+  }
+
+  get key(): ClusterKey | undefined {
+    return this.#identity.key;
+  }
+
+  storeKey(key: ClusterKey | undefined): Promise<void> {
+    return this.#write({ key });
   }
 
   get succession(): Uint8Array | undefined {

@@ -1,8 +1,11 @@
 import type { ChannelOptions } from '@grpc/grpc-js';
+import type { KeychainError } from '../../base/errors.js';
 import type { Resolve } from '../../rpc/address-book.js';
 import type { Handshake } from '../../rpc/handshake.js';
+import type { KeyRing } from '../../rpc/key-ring.js';
 import type { Channel } from '../../rpc/streams/channel.js';
-import type { SecureConnector } from '../tls/secure-connector.js';
+import { keyedConnector } from '../tls/keyed.js';
+import type { Connector, SecureConnector } from '../tls/secure-connector.js';
 import { peerTarget } from './grpc-resolver.js';
 import { presentAddresses } from './shared-lookup.js';
 
@@ -16,16 +19,30 @@ export class Connections {
   readonly handshake: Handshake | undefined;
   /** Undefined: the connections have no TLS. */
   readonly connector: SecureConnector | undefined;
+  readonly #keys: KeyRing | undefined;
   readonly #held = new Set<() => void>();
   readonly #dialed = new Map<string, string>();
   #closed = false;
 
-  constructor(handshake?: Handshake, connector?: SecureConnector) {
+  constructor(handshake?: Handshake, connector?: SecureConnector, keys?: KeyRing) {
     this.handshake = handshake;
     this.connector = connector;
+    this.#keys = keys;
   }
 
-  /** Connections to `address` are made to `dialed` from now on: a machine may not reach its own address from inside. */
+  /** Undefined: the next connection to this address has no TLS. */
+  connectorFor(address: string): Connector | undefined {
+    const key = this.#keys?.keyFor(address);
+    if (key === undefined) return this.connector;
+    return keyedConnector(key, () => this.#keys?.missed$.next({ address }), this.connector);
+  }
+
+  /** Notes the error with which a peer has refused this process. Returns whether the connection is of no more use. */
+  refusedBy(error: KeychainError, address: string, ip?: string): boolean {
+    const isStranger = this.handshake?.refusedBy(error, address, ip) === true;
+    return this.#keys?.refusedBy(error, address) === true || isStranger;
+  }
+
   reach(address: string, dialed: string): void {
     this.#dialed.set(address, dialed);
   }

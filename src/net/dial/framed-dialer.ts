@@ -86,12 +86,13 @@ class Dialing<Out, In> implements FrameHandler, MessageStream<Out> {
   async begin(): Promise<void> {
     const { address, method, connections, channel } = this.#options;
     if (channel.isClosed) return;
-    const { connector, handshake } = connections;
+    const { handshake } = connections;
     const dialed = connections.dialedFor(address);
     this.#connecting = connect({ ...addressOf(dialed), lookup: lookupBy(connections.resolve) });
     const plain = await connected(this.#connecting);
     this.#connecting = undefined;
     this.#ip = plain.remoteAddress;
+    const connector = connections.connectorFor(address);
     const socket = connector === undefined ? plain : await connector.secure(plain, dialed);
     const peer = peerOf(socket);
     const stranger = wrongAnswerer(peer, method.path);
@@ -123,7 +124,7 @@ class Dialing<Out, In> implements FrameHandler, MessageStream<Out> {
     clearTimeout(this.#timer);
     const { address, connections, channel } = this.#options;
     const error = closing.error && fromOperationError(closing.error);
-    if (error !== undefined) connections.handshake?.refusedBy(error, address, this.#ip);
+    if (error !== undefined) connections.refusedBy(error, address, this.#ip);
     channel.ended(error?.message ?? closing.reason);
   }
 

@@ -33,10 +33,20 @@ export class SocketNetwork implements Network {
   readonly streams: Connections;
   readonly probe = tcpProber.probe;
   readonly #kept = new Map<string, Kept>();
+  /** For the calls that need no cluster key. A stranger can choose their address, so their answers must not make this process fetch one. */
+  readonly #keyless: SocketNetwork | undefined;
 
   /** @param handshake of a process of the cluster; a client has none */
-  constructor(handshake?: Handshake, connector?: SecureConnector) {
-    this.streams = new Connections(handshake, connector);
+  constructor(handshake?: Handshake, connector?: SecureConnector, usesKey = true) {
+    const keys = usesKey ? handshake?.keys : undefined;
+    this.streams = new Connections(handshake, connector, keys);
+    this.#keyless = keys && new SocketNetwork(handshake, connector, false);
+  }
+
+  /** Connections to `address` are made to `dialed` from now on: a machine may not reach its own address from inside. */
+  reach(address: string, dialed: string): void {
+    this.streams.reach(address, dialed);
+    this.#keyless?.reach(address, dialed);
   }
 
   dialer<Request, Response>(method: Definition<Request, Response>): Dialer<Request, Response> {
@@ -45,10 +55,14 @@ export class SocketNetwork implements Network {
 
   async call<Request, Response>(
     address: string,
-    { path, requestSerialize, responseDeserialize }: Definition<Request, Response>,
+    method: Definition<Request, Response>,
     request: Request,
-    { timeoutMs, headers }: CallOptions,
+    options: CallOptions,
   ): Promise<Response> {
+    const { path, requestSerialize, responseDeserialize } = method;
+    if (this.#keyless !== undefined && ruleFor(path)?.isKeyless)
+      return this.#keyless.call(address, method, request, options);
+    const { timeoutMs, headers } = options;
     const deadline = new Date(Date.now() + timeoutMs);
     const kept = await this.#connected(address, deadline);
     // Another call may have dropped the connection meanwhile: a closed channel throws.
@@ -84,6 +98,7 @@ export class SocketNetwork implements Network {
   }
 
   close(): void {
+    this.#keyless?.close();
     this.streams.close();
     for (const [address, kept] of this.#kept) this.#drop(address, kept);
   }
@@ -100,7 +115,7 @@ export class SocketNetwork implements Network {
       throw new TransportError(address, 'this process is shutting down', false);
     const { target, options } = this.streams.targetFor(address);
     const kept = this.#kept.get(address) ?? {
-      client: new Client(target, credentialsOf(connector), {
+      client: new Client(target, credentialsOf(this.streams.connectorFor(address)), {
         ...clientOptions,
         ...newConnection,
         ...options,
@@ -144,7 +159,7 @@ export class SocketNetwork implements Network {
   #failure(address: string, kept: Kept, error: ServiceError): KeychainError {
     const failure = failureOf(error);
     if (failure.type === 'refused') {
-      if (this.streams.handshake?.refusedBy(failure.error, address)) this.#drop(address, kept);
+      if (this.streams.refusedBy(failure.error, address)) this.#drop(address, kept);
       return failure.error;
     }
     // The connection may be open and dead.

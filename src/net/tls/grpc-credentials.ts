@@ -1,5 +1,5 @@
 import { CallCredentials, ChannelCredentials } from '@grpc/grpc-js';
-import type { SecureConnector } from './secure-connector.js';
+import type { Connector } from './secure-connector.js';
 
 type GrpcConnector = ReturnType<ChannelCredentials['_createSecureConnector']>;
 type Target = Parameters<ChannelCredentials['_createSecureConnector']>[0];
@@ -9,9 +9,9 @@ type Target = Parameters<ChannelCredentials['_createSecureConnector']>[0];
  * connect without TLS where there is none.
  */
 class GrpcCredentials extends ChannelCredentials {
-  readonly #connector: SecureConnector;
+  readonly #connector: Connector;
 
-  constructor(connector: SecureConnector) {
+  constructor(connector: Connector) {
     super();
     this.#connector = connector;
   }
@@ -39,7 +39,7 @@ class GrpcCredentials extends ChannelCredentials {
 }
 
 /** For a client of grpc-js. @param connector undefined: without TLS */
-export function credentialsOf(connector: SecureConnector | undefined): ChannelCredentials {
+export function credentialsOf(connector: Connector | undefined): ChannelCredentials {
   if (connector === undefined) return ChannelCredentials.createInsecure();
   const known = credentials.get(connector) ?? new GrpcCredentials(connector);
   credentials.set(connector, known);
@@ -47,4 +47,4 @@ export function credentialsOf(connector: SecureConnector | undefined): ChannelCr
 }
 
 /** One for each connector: grpc-js shares connections only between clients with the same credentials. */
-const credentials = new WeakMap<SecureConnector, GrpcCredentials>();
+const credentials = new WeakMap<Connector, GrpcCredentials>();

@@ -30,6 +30,11 @@ export function peerOf(socket: Socket, naming: Naming = {}): Peer {
   return peer;
 }
 
+/** For a connection whose other end has proved itself without a certificate. */
+export function setIdentity(socket: Socket, identity: Identity): void {
+  peers.set(socket, { ...readPeer(socket, {}), identity });
+}
+
 function readPeer(socket: Socket, naming: Naming): Peer {
   // A Unix socket has no remote address.
   const { remoteAddress = 'unix', remotePort = 0 } = socket;

@@ -1,7 +1,12 @@
 import { isUtf8 } from 'node:buffer';
 import { once } from 'node:events';
 import { connect as connectTcp, isIP, type Socket } from 'node:net';
-import { checkServerIdentity, connect as connectTls, type TLSSocket } from 'node:tls';
+import {
+  type ConnectionOptions,
+  checkServerIdentity,
+  connect as connectTls,
+  type TLSSocket,
+} from 'node:tls';
 import { fileURLToPath } from 'node:url';
 import { addressOf } from '../../base/address.js';
 import { type Clock, systemClock } from '../../base/clock.js';
@@ -67,6 +72,8 @@ function pemOrPath(given: unknown, field: string): string | undefined {
   if (Array.isArray(given)) return given.map((each) => pemOrPath(each, field)).join('\n');
   throw badRequest(field, `tls.${field} is neither PEM nor the path of a file`);
 }
+
+export type Connector = Pick<SecureConnector, 'secure' | 'troubleAt'>;
 
 /** Connections with TLS. The certificate of this process goes with them, if it has one. */
 export class SecureConnector {
@@ -138,26 +145,13 @@ export class SecureConnector {
   ): Promise<TLSSocket> {
     const { host } = addressOf(address);
     const { certificates, isForProcesses } = this.#options;
-    const secured = connectTls({
+    const secured = await shakeHands({
       socket,
       host,
       servername: isIP(host) === 0 ? host : '',
       secureContext: certificates.context,
-      // This class checks the certificate itself, so that its error can name the fault.
-      rejectUnauthorized: false,
-      checkServerIdentity: () => undefined,
       ...(protocol && { ALPNProtocols: [protocol] }),
     });
-    const fail = (why: string): boolean => secured.emit('error', new Error(why));
-    const closed = (): boolean => fail('the connection was closed');
-    const timer = setTimeout(fail, handshakeMs, 'no handshake in time');
-    secured.on('error', () => undefined).once('close', closed);
-    try {
-      await once(secured, 'secureConnect');
-    } finally {
-      clearTimeout(timer);
-      secured.off('close', closed);
-    }
     const certificate = secured.getPeerCertificate();
     const wrong =
       secured.authorizationError ??
@@ -168,6 +162,26 @@ export class SecureConnector {
     secured.destroy();
     const why = whyUntrusted(wrong, certificate);
     throw new KeychainError('TLS_FAILED', `the certificate of ${address} is not trusted: ${why}`);
+  }
+}
+
+/** Trusts nobody yet: the caller checks the other end, so that its error can name the fault. */
+export async function shakeHands(options: ConnectionOptions): Promise<TLSSocket> {
+  const secured = connectTls({
+    ...options,
+    rejectUnauthorized: false,
+    checkServerIdentity: () => undefined,
+  });
+  const fail = (why: string): boolean => secured.emit('error', new Error(why));
+  const closed = (): boolean => fail('the connection was closed');
+  const timer = setTimeout(fail, handshakeMs, 'no handshake in time');
+  secured.on('error', () => undefined).once('close', closed);
+  try {
+    await once(secured, 'secureConnect');
+    return secured;
+  } finally {
+    clearTimeout(timer);
+    secured.off('close', closed);
   }
 }
 

@@ -24,6 +24,11 @@ import { hasSecret, Secrets } from './secrets.js';
  */
 export type Resend = (result: OperationResult) => Promise<Operation | OperationResult> | undefined;
 
+export type Enabling = (
+  asked: Operation,
+  enable: () => Promise<OperationResult>,
+) => Promise<OperationResult>;
+
 /** Counts what the routing does not see: the time for passwords, and the changes for watches. */
 export interface LoginsMeter {
   answered(
@@ -41,6 +46,8 @@ export interface LoginsOptions extends Pick<CertifiedUsersOptions, 'namesUsers'>
   readonly random: Random;
   readonly audit: Audit | undefined;
   readonly meter?: LoginsMeter | undefined;
+  /** Surrounds each `auth enable`. */
+  readonly enabling?: Enabling | undefined;
   /** Takes an operation to a node as it is. @param client the author of a write, if the edge is not its call */
   route(
     operation: Operation,
@@ -117,10 +124,15 @@ export class Logins {
   }
 
   async #withSecret(asked: Operation, edge: Edge): Promise<OperationResult> {
-    const { clock, meter } = this.#options;
+    const { clock, meter, enabling } = this.#options;
     const call = typeof edge === 'string' ? undefined : edge;
     const beganAt = clock.monotonic();
-    const result = await this.#secrets.run(asked, callerWaits(asked), call?.connection);
+    const run = (): Promise<OperationResult> =>
+      this.#secrets.run(asked, callerWaits(asked), call?.connection);
+    const { operation } = asked;
+    const isEnable =
+      operation?.$case === 'changeAuth' && operation.value.change?.change?.$case === 'enable';
+    const result = await (isEnable && enabling ? enabling(asked, run) : run());
     const now = clock.monotonic();
     if (call !== undefined) meter?.answered(call, asked, result.result, now - beganAt, now);
     return result;

@@ -29,7 +29,7 @@ import {
 } from './inspect.js';
 import { coordinatorsMax } from './intent.js';
 import { announceLoss, giveUpVote, type LostVote, replaceVote } from './lost-vote.js';
-import { finishMove, moveWitness, successorOf } from './recovery-stores.js';
+import { finishMove, ledgerAtRest, moveWitness, successorOf } from './recovery-stores.js';
 import { RemovedServer } from './removed-server.js';
 import { RestoredServer } from './restored-server.js';
 
@@ -88,9 +88,12 @@ export class Bootstrap {
     [this.#restored, this.#lost, this.#empty] = [undefined, undefined, undefined];
     this.#inspected = await inspect(own);
     const { node, stored, vote, restoredFrom } = this.#inspected;
-    if (own.config.peers?.isDefault) own.address = stored?.address ?? own.address;
-    const { peers } = own.host.handshake;
-    peers.list(own.servers);
+    if (own.config.peers?.isDefault)
+      own.address = stored?.address ?? node?.notes.address ?? own.address;
+    const { peers, keys } = own.host.handshake;
+    peers.list(own.servers, own.named);
+    for (const key of [node?.key, 'folder' in vote ? vote.folder.key : undefined])
+      if (key !== undefined) keys?.take(key);
     peers.know(stored?.view);
     peers.restore((node ?? ('folder' in vote ? vote.folder : undefined))?.addresses ?? {});
     if (stored?.view !== undefined) peers.expect(everyoneIn(stored.view));
@@ -147,7 +150,12 @@ export class Bootstrap {
   async compareBackups(): Promise<LifeInput> {
     assert(this.#restored !== undefined, 'the directory holds a backup');
     const input = await this.#restored.attempt();
-    if (input.type === 'Admitted') this.#stayInCluster();
+    if (input.type !== 'Admitted') return input;
+    this.#stayInCluster();
+    // K4.
+    const [{ config, host, keys }, { node }] = [this.#own, this.#found];
+    if (config.node?.needsKey || (node && (await ledgerAtRest(node, host)))?.users.enabled)
+      keys.closeAtOnce();
     return input;
   }
 

@@ -1,5 +1,6 @@
 import { toHex } from '../../base/bytes.js';
 import { pause } from '../../base/clock.js';
+import { recordLevelOfKeys } from '../../base/cluster-key.js';
 import { KeychainError } from '../../base/errors.js';
 import { recordLevelKnown } from '../../base/record-level.js';
 import { type MeetRequest, type MeetResponse, RaftService } from '../../gen/keychaindb/v1/raft.js';
@@ -88,13 +89,13 @@ export class EmptyServer {
   }
 
   async #listen(): Promise<readonly (Listener | undefined)[]> {
-    const { id, listen, probes: at, config, host } = this.#server;
+    const { id, listen, probes: at, config, host, keys } = this.#server;
     const probes = at && (await listenForProbes(at, this.#reason, host));
     // R10: until the former process counts as silent, an open port would vouch for its lost store.
     if (!this.#isPrivate) await pause(host.clock, config.timing.detectionMs);
     const refusals = peerRefusals(id, (caller) => this.#calledBy(caller));
     const methods = [...refusals, unary(RaftService.meet, () => this.#answer())];
-    const peers = await host.listen({ address: listen, flag: '--peer-listen', methods });
+    const peers = await keys.listen({ address: listen, flag: '--peer-listen', methods });
     this.#listensSince = host.clock.monotonic();
     return [peers, probes];
   }
@@ -202,13 +203,14 @@ export class EmptyServer {
   async #found(): Promise<Admitted> {
     const { pledge = '', voters = [], records = 0 } = this.#founding ?? {};
     const { handshake, life$ } = this.#host;
-    const { id } = this.#server;
+    const { id, config, keys } = this.#server;
     handshake.cluster.adopt(Buffer.from(pledge, 'hex'));
     if (voters.some(([voter]) => voter === id))
       await this.#write(async (folder) => {
         await folder.raiseFormat(formatOfRecords(records));
         await folder.joinAs(id, pledge);
       });
+    if (config.node?.needsKey && records >= recordLevelOfKeys) keys.closeAtOnce();
     life$.next({ type: 'Founded', clusterId: pledge });
     return { coordinators: voters.map(([, address]) => address), isSpare: false };
   }
@@ -219,12 +221,14 @@ export class EmptyServer {
     const clusterId = Buffer.from(join.clusterId, 'hex');
     const { clock, network, handshake } = this.#host;
     const verbs = retriedVerbs({ addresses, clock, network, cluster: () => clusterId });
-    const step = await new Join(this.#server).tryStep(verbs);
+    let step = await new Join(this.#server).tryStep(verbs);
+    // A server without a vote would soon take the free one.
+    if (step.type === 'removeCoordinator') step = await new Join(this.#server).tryStep(verbs);
     const advice =
       loneWitness === undefined
         ? ''
         : `. Only the witness ${loneWitness} answers for the cluster, and it has no data. If all data is lost, stop ${loneWitness} and empty its data directory: then a restore or a new cluster can begin`;
-    if (step.type === 'wait') this.#reason.set(step.why + advice);
+    if (step.type === 'wait') this.#reason.set(this.#server.keys.obstacle || step.why + advice);
     if (step.type === 'stayOut') this.#reason.set(removalNotice(this.#server));
     if (step.type !== 'placed' && step.type !== 'addCoordinator') return undefined;
     handshake.cluster.adopt(clusterId);

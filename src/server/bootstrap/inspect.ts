@@ -8,6 +8,7 @@ import { isBlank } from '../../raft/durable-record.js';
 import { currentGroup } from '../../raft/state.js';
 import type { ServerConfig } from '../config.js';
 import type { Directories, Host } from '../host.js';
+import type { KeyExchange } from '../key-exchange.js';
 import { clusterIn, type StoredCluster, storedCluster } from '../stored-cluster.js';
 import { isUnreadable } from '../stores/findings.js';
 import type { StoreKeeper } from '../stores/keeper.js';
@@ -20,6 +21,7 @@ export interface Starting extends Intent {
   readonly dirs: Readonly<Record<FolderKind, string>>;
   readonly host: Host;
   readonly keeper: StoreKeeper;
+  readonly keys: KeyExchange;
 }
 
 export type FoundVote =

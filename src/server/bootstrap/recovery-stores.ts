@@ -1,6 +1,7 @@
 import { assert } from '../../base/assert.js';
 import { equalBytes, noBytes, toHex } from '../../base/bytes.js';
 import { leaveDamage } from '../../base/errors.js';
+import type { Ledger } from '../../chain/ledger/ledger.js';
 import { wallOf } from '../../chain/ledger/log-time.js';
 import { incompleteKey } from '../../chain/store/base.js';
 import { rememberLedger, seenKey } from '../../chain/store/node-store.js';
@@ -69,20 +70,29 @@ export async function moveWitness(
 ): Promise<void> {
   assert(view !== undefined, 'a succession has a view');
   const contact = { clusterId: toHex(view.clusterId), coordinators: addresses };
-  const identity = { ...newIdentity('coordinator', id, host.random), contact };
+  const identity = {
+    ...newIdentity('coordinator', id, host.random),
+    contact,
+    key: host.handshake.keys?.own,
+  };
   await keeper.resetVote(dirs.coordinator, [recordIdentity(identity)]);
   host.life$.next({ type: 'MovedToSuccessor', clusterId: contact.clusterId, isFounder: false });
 }
 
-/** The end of the log of a store on which no node runs yet. Undefined if the store is damaged. */
-async function copyAtRest(
+/** Of a store on which no node runs yet. Undefined if the store is damaged. */
+export async function ledgerAtRest(
   { engine }: DataFolder,
   { fatal }: Host,
-): Promise<SurvivingCopy | undefined> {
+): Promise<Ledger | undefined> {
   if (engine.damage !== undefined) return undefined;
   const { damage, ...store } = await openLog({ engine, fatal });
   const ledger = damage === undefined ? await rememberLedger(store).catch(leaveDamage) : undefined;
   await store.log.release();
+  return ledger;
+}
+
+async function copyAtRest(node: DataFolder, host: Host): Promise<SurvivingCopy | undefined> {
+  const ledger = await ledgerAtRest(node, host);
   if (ledger === undefined) return undefined;
   const { last, lastAt: at, clockOffsetMs } = ledger;
   return { ...SurvivingCopy.decode(noBytes), last, lastAt: wallOf({ at, clockOffsetMs }) };

@@ -1,4 +1,4 @@
-import { distinctUntilChanged, map, type Observable } from 'rxjs';
+import { distinctUntilChanged, distinctUntilKeyChanged, map, type Observable } from 'rxjs';
 import { toHex } from '../../base/bytes.js';
 import { type Cancel, pause } from '../../base/clock.js';
 import { isUnanswered, KeychainError } from '../../base/errors.js';
@@ -42,7 +42,7 @@ import type { ServerConfig } from '../config.js';
 import type { Host } from '../host.js';
 import { verbsOf } from '../host.js';
 import { probeMethod } from '../reachable.js';
-import { adoptStored, keepAddresses } from '../stored-cluster.js';
+import { adoptStored, keepAddresses, keepKey } from '../stored-cluster.js';
 import type { StoreKeeper } from '../stores/keeper.js';
 import { type VoteStore, watchCoordinatorStore } from '../stores/vote-store.js';
 import { WaitReason } from '../waiting.js';
@@ -129,6 +129,7 @@ export class CoordinatorRole {
       auditMembers(raft, registry, telemetry.audit),
       watchCoordinatorStore(folder, raft, keeper, host),
       ...(config.node === undefined ? [keepAddresses(folder, host)] : []),
+      keepKey(folder, host),
       host.directories.watch(dataDir, () => {
         const remedy =
           config.coordinator?.cluster === undefined
@@ -251,6 +252,9 @@ async function startVoter(plan: CoordinatorPlan, config: ServerConfig, host: Hos
     folder.raiseFormat(formatOfRecords(view.records)).catch(fatal);
     host.handshake.peers.know(view);
   });
+  raft.status$
+    .pipe(distinctUntilKeyChanged('group'))
+    .subscribe(({ group }) => host.handshake.peers.knowGroup(group.members.map((m) => m.address)));
   void raft.removed.then(async () => {
     if (listed !== undefined) return;
     await pause(clock, removedExitMs);

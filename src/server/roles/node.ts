@@ -2,6 +2,7 @@ import { BehaviorSubject } from 'rxjs';
 import { replacementReportedMs } from '../../api/status/life-problems.js';
 import { equalBytes, toHex } from '../../base/bytes.js';
 import { pause } from '../../base/clock.js';
+import { recordLevelOfKeys } from '../../base/cluster-key.js';
 import { isDamage, KeychainError } from '../../base/errors.js';
 import { version } from '../../base/version.js';
 import { ClusterClock } from '../../chain/cluster-clock.js';
@@ -36,8 +37,9 @@ import type { Span } from '../../telemetry/span.js';
 import { describeEviction, describeRole } from '../../telemetry/view-spans.js';
 import type { NodeConfig, ServerConfig } from '../config.js';
 import { type Host, verbsOf } from '../host.js';
+import type { KeyExchange } from '../key-exchange.js';
 import type { Restart } from '../life.js';
-import { type AcceptsCluster, keepAddresses, ownCoordinators } from '../stored-cluster.js';
+import { type AcceptsCluster, keepAddresses, keepKey, ownCoordinators } from '../stored-cluster.js';
 import type { StoreKeeper } from '../stores/keeper.js';
 import { NodeStore } from '../stores/node-store.js';
 import type { UpkeepStep } from '../stores/policy.js';
@@ -55,6 +57,7 @@ export interface NodePlan extends NodeConfig {
   readonly coordinators: readonly string[];
   readonly accepts: AcceptsCluster;
   readonly keeper: StoreKeeper;
+  readonly keys: Pick<KeyExchange, 'close'>;
   readonly life: NonNullable<NodeOptions['life']>;
   readonly vote: NonNullable<NodeOptions['vote']>;
   restart(restart: Restart): void;
@@ -183,6 +186,7 @@ export class NodeRole {
     const { id, dir } = folder;
     const { replacedAt: at = -Infinity } = folder.notes;
     if (clock.wall() - at < replacementReportedMs) life$.next({ type: 'DiskReplaced', dir, at });
+    if (folder.notes.address !== address) await folder.storeNotes({ address });
     let gone = '';
     const stopWatching = directories.watch(dir, () => {
       gone = `the files of ${id} in ${dir} are deleted, or their disk is gone`;
@@ -268,8 +272,11 @@ export class NodeRole {
       .eventsOf(...followedEvents)
       .subscribe((event) => this.#follow(event, state.self));
     following.add(keepAddresses(folder, this.#host));
+    following.add(keepKey(folder, this.#host));
+    this.#closeIfNeeded(state);
     following.add(
       handle.eventsOf('Committed', 'Activated').subscribe(() => {
+        this.#closeIfNeeded(state);
         this.watermark$.next(
           this.isServing ? positionOf(state, state.ledger.watermark) : undefined,
         );
@@ -284,6 +291,13 @@ export class NodeRole {
     await this.#archiver.release({ flushes: this.#isStopping });
     await handle.close();
     return removal === undefined || this.#isStopping ? undefined : removal;
+  }
+
+  /** K1. */
+  #closeIfNeeded({ ledger, seen }: NodeState): void {
+    const { needsKey, keys } = this.#plan;
+    if ((needsKey || ledger.committedUsers.enabled) && seen && seen.records >= recordLevelOfKeys)
+      keys.close();
   }
 
   #optionsOf(identity: NodeOptions['identity'], { log, records }: Store): NodeOptions {

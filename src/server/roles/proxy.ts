@@ -64,6 +64,7 @@ import type { ProxyConfig, ServerConfig } from '../config.js';
 import type { Host, ProcessTelemetry } from '../host.js';
 import { verbsOf } from '../host.js';
 import { type AcceptsCluster, ownCoordinators } from '../stored-cluster.js';
+import { closing } from './closing.js';
 import { etcdBackup } from './etcd-backup.js';
 import { type CheckedRoles, standbyChecks, watchServerChecks } from './readiness.js';
 import { askRecent, sampleTraffic } from './recent.js';
@@ -164,6 +165,7 @@ export class ProxyRole {
       limits: plan.limits,
       authors: plan.authors,
       certificateNamesUser: certificateNamesUser(host.clientAuth),
+      enabling: closing(host, near !== undefined, () => this.proxy.view),
       telemetry,
       fatal,
       notice: (text) => host.telemetry.log.warn(text),

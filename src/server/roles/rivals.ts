@@ -30,6 +30,8 @@ export class Rivals {
   readonly #own: ListedSelf;
   readonly #host: Host;
   readonly #met = new Map<string, { readonly rival: Stranger; readonly at: number }>();
+  /** host:port by id. */
+  readonly #hinted = new Map<string, string>();
 
   constructor(own: ListedSelf, host: Host) {
     this.#own = own;
@@ -57,7 +59,9 @@ export class Rivals {
     const isKnown =
       view !== undefined &&
       everyoneIn(view).some(({ id, address }) => id === caller.id && address === caller.address);
-    if (isKnown) this.#note(caller.id, caller.address, caller.clusterId);
+    // Anybody may call, so the next poll asks the server itself.
+    if (isKnown && caller.clusterId !== this.#host.handshake.cluster.hex)
+      this.#hinted.set(caller.id, caller.address);
   }
 
   async #poll(): Promise<readonly Stranger[]> {
@@ -67,7 +71,9 @@ export class Rivals {
     const absent = [...servers].filter(
       ([id, address]) => id !== this.#own.id && present?.every((m) => m.address !== address),
     );
-    await Promise.allSettled(absent.map(([id, address]) => this.#ask(id, address)));
+    const asked = [...absent, ...this.#hinted];
+    this.#hinted.clear();
+    await Promise.allSettled(asked.map(([id, address]) => this.#ask(id, address)));
     const since = this.#host.clock.monotonic() - reportedMs;
     for (const [address, { at }] of this.#met)
       if (at < since || view?.members.some((m) => m.address === address)) this.#met.delete(address);

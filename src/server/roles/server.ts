@@ -45,6 +45,7 @@ import { RunningJoin, storeVote } from '../bootstrap/joining-server.js';
 import { moveWitness } from '../bootstrap/recovery-stores.js';
 import type { ProxyConfig, ServerConfig } from '../config.js';
 import { type Host, hostOfRole, type ProcessHost } from '../host.js';
+import { KeyExchange } from '../key-exchange.js';
 import { type Job, type LifeInput, type Restart, tickMs } from '../life.js';
 import { evolveLife, lifeMetrics, logLife, uneventfulLife } from '../life-events.js';
 import { type Jobs, Life } from '../life-loop.js';
@@ -93,7 +94,9 @@ export async function startServer(
   const host = { ...given, network };
   const intent = intentOf(config);
   const dirs = await directoriesFor(config, host);
-  const own = { ...intent, config, dirs, host, keeper: new StoreKeeper(given) };
+  const parts = { config, dirs, host, keeper: new StoreKeeper(given) };
+  // One object, since the inspection may change the address.
+  const own = Object.assign(intent, { ...parts, keys: new KeyExchange(intent, host) });
   return new Server(own, network).start();
 }
 
@@ -213,6 +216,7 @@ class Server {
         coordinators,
         accepts: this.#accepts,
         keeper,
+        keys: this.#own.keys,
         life: () => (this.#life$.value === uneventfulLife ? undefined : this.#life$.value),
         vote: () => this.#vote,
         restart: (restart) => this.#restart(restart),
@@ -474,7 +478,7 @@ class Server {
     const [coordinator, node, proxy] = [this.#coordinator, this.#node, this.#proxy];
     const { metrics } = this.#host.telemetry;
     const routes = bindRoutes(healthRoutes, { checks: () => this.#checks(), metrics });
-    const listener = await this.#host.listen({
+    const listener = await this.#own.keys.listen({
       address: peers.listen,
       flag: this.#own.probes === undefined ? '--listen' : '--peer-listen',
       methods: [

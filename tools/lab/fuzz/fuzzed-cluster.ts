@@ -58,6 +58,15 @@ export class FuzzedCluster {
       await auth.addUser(user, password);
       await auth.grantRole(user, user);
     }
+    // With users the peer ports close, and a separate proxy gets no cluster key.
+    const [crash] = this.crashes();
+    if (crash !== undefined) throw new Error(crash);
+    const killed = this.lab.kill('proxy');
+    this.lab.forget('proxy');
+    await killed;
+    this.#transports.get('proxy')?.close();
+    this.#transports.delete('proxy');
+    this.callers = this.callers.filter(({ name }) => !name.endsWith('at proxy'));
     await auth.enable();
     this.#needsUsers = true;
     this.callers = [

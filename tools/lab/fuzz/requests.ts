@@ -208,7 +208,8 @@ class Run implements FuzzReport {
   /** An ordinary client beside the generated requests. These may rightly delete its key, or compact its history. */
   async #standBy(id: string, client: KeychainClient): Promise<void> {
     const key = `${bystanderKey}/${id}`;
-    while (!this.#isOver) {
+    const runs = (): boolean => this.#cluster.lab.ids.includes(id);
+    while (!this.#isOver && runs()) {
       try {
         const { revision } = await client.put(key, id);
         const found = await client.get(key);
@@ -221,7 +222,7 @@ class Run implements FuzzReport {
         if (value?.revision !== revision) throw new Error('a watch missed a write');
         this.bystanderWrites += 1;
       } catch (error) {
-        if (KeychainError.from(error).reason !== 'COMPACTED')
+        if (KeychainError.from(error).reason !== 'COMPACTED' && runs())
           this.#fault(`the bystander at ${id}`, `${error}`);
       }
       await setTimeout(bystanderPauseMs);

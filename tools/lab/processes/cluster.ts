@@ -539,9 +539,16 @@ export class Lab {
     isSo: (view: View) => boolean | Promise<boolean>,
     timeoutMs = launchMs,
   ): Promise<View> {
-    const client = this.client({ endpoints: this.addresses('coordinator'), timeoutMs: 2_000 });
+    const at = (role: LabProcess['role']): KeychainClient =>
+      this.client({ endpoints: this.addresses(role), timeoutMs: 2_000 });
+    let client = at('coordinator');
     const poll = async (): Promise<View> => {
-      const view = await client.members();
+      const view = await client.members().catch((error: Error) => {
+        if (!error.message.includes('cluster key')) throw error;
+        client.close();
+        client = at('proxy');
+        return client.members();
+      });
       if (await isSo(view)) return view;
       throw new Error(JSON.stringify(view));
     };

@@ -355,6 +355,7 @@ export class SimCluster {
         ? new TinyResponseMemory(process.clock, this.coverage)
         : undefined,
       observer,
+      usesKey: this.#options.usesKey,
       wrap: (path, accept) => this.#wrapped(id, path, accept),
       serves: (clients) => {
         if (!process.isDead) machine.role('proxy').clients = clients;

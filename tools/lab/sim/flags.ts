@@ -35,6 +35,8 @@ export interface ClusterOptions {
   readonly hasEtcdFlags?: boolean;
   /** At a restart a server may get a list of itself alone, or none. */
   readonly variesLists?: boolean;
+  /** The cluster closes itself with a key when it gets users. */
+  readonly usesKey?: boolean;
   readonly spares?: SpareOptions | undefined;
   /** With `servers`: it names the machines, in place of `servers.count`. An operator makes its settings at the start. */
   readonly layout?: Layout | undefined;
@@ -172,8 +174,8 @@ export class Flags {
     const own = { id, peerListen: address, advertise: flags.advertise };
     // S2: kubeadm's upgrade lists only the server itself, and etcd's manual lets the list go.
     if (this.#options.variesLists && this.#knowsItsCluster(machine)) {
-      list = random.pick([list, list, listOf([machine]), undefined]);
-      if (list === undefined) return { id, peerListen: '0.0.0.0:1' };
+      if (random.chance(1 / 4)) return { id, peerListen: '0.0.0.0:1' };
+      if (random.chance(1 / 3)) list = listOf([machine]);
     }
     if (!hasEtcdFlags) return { ...own, cluster: list };
     return { ...own, initialCluster: list, initialClusterState: founds ? 'new' : 'existing' };

@@ -1,16 +1,18 @@
 import pino from 'pino';
 import { Subject } from 'rxjs';
 import { pause } from '../../../src/base/clock.js';
-import type { KeychainError } from '../../../src/base/errors.js';
+import { KeychainError } from '../../../src/base/errors.js';
 import type { Endpoint, Listener } from '../../../src/net/http/endpoint.js';
 import type { Resolve } from '../../../src/rpc/address-book.js';
 import { type Call, PlainCall } from '../../../src/rpc/call.js';
 import { Guard } from '../../../src/rpc/guard.js';
 import { Handshake, saidInHeaders } from '../../../src/rpc/handshake.js';
+import { anyServer } from '../../../src/rpc/identity.js';
 import { bytesOf, type Definition, type Method, StatusError } from '../../../src/rpc/method.js';
 import { type CallOptions, type Network, TransportError } from '../../../src/rpc/network.js';
 import { RequestMemory } from '../../../src/rpc/request-memory.js';
 import { ResponseMemory } from '../../../src/rpc/response-budget.js';
+import { ruleFor } from '../../../src/rpc/rules.js';
 import type { Acceptor, Channel } from '../../../src/rpc/streams/channel.js';
 import type { ProcessHost, ProcessTelemetry, RoleObserver } from '../../../src/server/host.js';
 import { RecentLoad } from '../../../src/telemetry/load.js';
@@ -28,6 +30,10 @@ import type { SimProcess } from './process.js';
 const drainMs = 6_000;
 /** The service on which all unary calls of an address travel. */
 const callService = 'calls';
+
+/** Stands for TLS with the cluster key. Empty: a process dials without it. */
+const keyHeader = 'x-simulated-key';
+const keyHolder = { hasTls: true, identity: { commonName: undefined, names: [anyServer] } };
 
 interface SentCall extends CallOptions {
   readonly path: string;
@@ -47,6 +53,8 @@ export interface SimHostOptions {
   /** By default as large as in a real process. */
   readonly responses?: ResponseMemory | undefined;
   readonly observer: RoleObserver;
+  /** False: the process behaves as one with peer certificates. */
+  readonly usesKey?: boolean | undefined;
   /** May put a checker or a fault before the acceptor of a stream. */
   wrap(path: string, accept: Acceptor<never, never>): Acceptor<never, never>;
   /** Called when the address for clients opens, and with undefined when it closes. */
@@ -63,7 +71,12 @@ type Headers = NonNullable<CallOptions['headers']>;
 export function simHost(options: SimHostOptions): ProcessHost {
   const { process, network, directories, observer, fatal } = options;
   const { clock, random, name } = process;
-  const handshake = new Handshake({ process: name, clock, refused: () => undefined });
+  const handshake = new Handshake({
+    process: name,
+    clock,
+    refused: () => undefined,
+    usesKey: options.usesKey === true,
+  });
   const memory = {
     requests: new RequestMemory(clock),
     responses: options.responses ?? new ResponseMemory(clock),
@@ -88,7 +101,9 @@ export function simHost(options: SimHostOptions): ProcessHost {
 
 /** What a process of the cluster adds to the calls of a client. */
 interface Caller {
-  headers(): Headers;
+  headers(address: string, path: string): Headers;
+  /** Learns why a call or stream was refused. */
+  refused(error: unknown, address: string): void;
   /** The name server alone, and with the address book before it. */
   readonly present: Resolve;
   readonly resolve: Resolve;
@@ -98,7 +113,14 @@ interface Caller {
 function callerOf(handshake: Handshake, options: SimHostOptions): Caller {
   const present = options.network.names.resolverOf(options.process);
   return {
-    headers: () => handshake.headers,
+    headers: (address, path) => {
+      const key = ruleFor(path)?.isKeyless ? undefined : handshake.keys?.keyFor(address);
+      return { ...handshake.headers, [keyHeader]: key?.secret ?? '' };
+    },
+    refused: (error, address) =>
+      options.process.run(() => {
+        if (error instanceof KeychainError) handshake.keys?.refusedBy(error, address);
+      }),
     present,
     resolve: (name) => handshake.peers.lookup(name, present),
     heard: (answer, address, ip) => {
@@ -139,7 +161,13 @@ export class Calls {
 
   /** Throws the refusal of the guard. */
   admit(method: Method, headers: CallOptions['headers'], from: string, leftMs?: number): Call {
-    const connection = this.#guard.connect({ address: from, hasTls: false }, () => undefined);
+    const key = headers?.[keyHeader];
+    if (key && key !== this.#guard.options.handshake.keys?.own?.secret)
+      throw new KeychainError('NO_LEADER', 'the handshake has failed', { needs: 'key' });
+    // The simulator's own callers stand for programs at an address for clients, or with the key.
+    const isTrusted = key !== '' && this.#guard.options.operators === undefined;
+    const peer = isTrusted ? keyHolder : { hasTls: false };
+    const connection = this.#guard.connect({ address: from, ...peer }, () => undefined);
     const call = new PlainCall('grpc', connection, headers, leftMs);
     const refusal = this.#guard.admit(call, method.definition.path, method.rule);
     if (refusal !== undefined) throw refusal;
@@ -241,6 +269,7 @@ export function networkOf(process: SimProcess, network: SimNetwork, caller?: Cal
   const ofCalls = caller && { resolve: caller.resolve };
   const ofStreams = caller && {
     resolve: caller.resolve,
+    refused: caller.refused,
     refuses: (...given: Parameters<Caller['heard']>) => caller.heard(...given) !== undefined,
   };
   const calls = network.dialer<SentCall, SentAnswer>(process, callService, {}, ofCalls);
@@ -248,7 +277,9 @@ export function networkOf(process: SimProcess, network: SimNetwork, caller?: Cal
     ...network.prober(process, caller?.present),
     dialer: ({ path }) => ({
       dial: (address, handler) =>
-        network.dialer(process, path, caller?.headers(), ofStreams).dial(address, handler as never),
+        network
+          .dialer(process, path, caller?.headers(address, path), ofStreams)
+          .dial(address, handler as never),
     }),
     call: (address, method, request, { timeoutMs, headers }) =>
       new Promise((resolve, reject) => {
@@ -261,7 +292,10 @@ export function networkOf(process: SimProcess, network: SimNetwork, caller?: Cal
             const refusal = answer.headers && caller?.heard(answer.headers, address);
             if (refusal !== undefined) reject(refusal);
             else if ('response' in answer) resolve(method.responseDeserialize(answer.response));
-            else reject(answer.error);
+            else {
+              caller?.refused(answer.error, address);
+              reject(answer.error);
+            }
             channel.close('answered');
           },
           closed: lost,
@@ -272,7 +306,7 @@ export function networkOf(process: SimProcess, network: SimNetwork, caller?: Cal
           path: method.path,
           request: bytes,
           timeoutMs,
-          headers: { ...headers, ...caller?.headers() },
+          headers: { ...headers, ...caller?.headers(address, method.path) },
         });
       }),
     // The streams of a process end with it.

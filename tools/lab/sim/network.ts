@@ -40,6 +40,7 @@ export interface Dialing {
   readonly resolve: Resolve;
   /** The handshake of a stream: does the dialer hang up? */
   refuses?(answer: Headers, address: string, ip: string): boolean;
+  refused?(error: KeychainError, address: string): void;
 }
 
 interface Listener {
@@ -410,7 +411,7 @@ class Stream {
       if (to === undefined && this.#network.isSilent()) return;
       this.#schedule.after(this.#network.delay() + lateMs, () => {
         cancel();
-        this.#connect(this.#network.listenerAt(at), headers, refuses);
+        this.#connect(this.#network.listenerAt(at), headers, refuses, dialing);
       });
     });
     return this.#dialer;
@@ -420,6 +421,7 @@ class Stream {
     listener: Listener | undefined,
     headers: Headers,
     refuses: (answer: Headers) => boolean,
+    dialing: Dialing | undefined,
   ): void {
     const from = this.#dialer.process?.name ?? '';
     const isReachable =
@@ -444,6 +446,7 @@ class Stream {
         this.#server.handler = listener.accept(this.#server as never, headers, from);
       } catch (error) {
         if (!(error instanceof KeychainError)) throw error;
+        dialing?.refused?.(error, this.#address);
         this.break(this.#network.delay());
         return;
       }

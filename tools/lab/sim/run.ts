@@ -71,6 +71,8 @@ export async function runPlan(plan: Plan, options: SimOptions = {}): Promise<Sim
     ...plan,
     hasEtcdFlags: plan.topology !== '--cluster',
     variesLists: true,
+    // Without the key a cluster with users stands for one with peer certificates.
+    usesKey: plan.hasUsers === true && (plan.topology === 'learners' || !plan.servers?.founders),
     archive,
     random: new SeededRandom(plan.clusterSeed),
     ignoreSync: options.ignoreSync ?? false,

@@ -1,0 +1,130 @@
+/* K1 to K3: users close the peer ports. rights-of-calls has the client port, and long/closed-lives the changes of members. */
+import { readdirSync } from 'node:fs';
+import { connect } from 'node:tls';
+import t from 'tap';
+import { addressOf } from '../../src/base/address.js';
+import { noBytes } from '../../src/base/bytes.js';
+import { systemClock } from '../../src/base/clock.js';
+import { KeychainError } from '../../src/base/errors.js';
+import { KeyExchangeService } from '../../src/gen/keychaindb/v1/key.js';
+import { KVService } from '../../src/gen/keychaindb/v1/kv.js';
+import { SocketNetwork } from '../../src/net/dial/network.js';
+import { Handshake } from '../../src/rpc/handshake.js';
+import type { Definition } from '../../src/rpc/method.js';
+import { Recipient } from '../../src/server/key-wrap.js';
+import { until } from '../../tools/lab/base/until.js';
+import { clientFor, enableUsers, patientFlags, planLab } from '../support/labs.js';
+
+const lab = await planLab(t, { flags: patientFlags });
+lab.named('s2').flags = ['--workers=2'];
+await lab.launch();
+const asClient = new SocketNetwork();
+const asProcess = new SocketNetwork(
+  new Handshake({ process: 'server stranger', clock: systemClock, refused: () => undefined }),
+);
+t.teardown(() => asClient.close());
+t.teardown(() => asProcess.close());
+
+const folder = new URL('../../src/gen/', import.meta.url);
+const methods: Definition[] = [];
+for (const file of readdirSync(folder, { recursive: true, encoding: 'utf8' })) {
+  if (!file.endsWith('.js')) continue;
+  for (const [name, service] of Object.entries(await import(new URL(file, folder).href)))
+    if (name.endsWith('Service')) methods.push(...Object.values(service as Definition[]));
+}
+
+/** The methods that do not refuse an empty request of a caller without any credential. */
+async function openAt(address: string, network: SocketNetwork): Promise<string[]> {
+  const refusal = /lack the cluster key|UNIMPLEMENTED/;
+  const open = await Promise.all(
+    methods.map(async (method) => {
+      const request = method.requestDeserialize(Buffer.from(noBytes));
+      const said = await network.call(address, method, request, { timeoutMs: 3_000 }).then(
+        () => '',
+        (error) => KeychainError.from(error).message,
+      );
+      return refusal.test(said) ? [] : method.path.replace(/^.*\./, '');
+    }),
+  );
+  return open.flat().sort();
+}
+
+const publicToPeers = [
+  'Health/Check',
+  'Health/List',
+  'Health/Watch',
+  'KeyExchange/GetKey',
+  'KeyExchange/GetPublicKey',
+  'Raft/Meet',
+];
+
+t.test('`auth enable` fails no put, and ends the streams of strangers', async (t) => {
+  const ended = Promise.withResolvers<string>();
+  const opened = Promise.withResolvers<void>();
+  const session = asProcess.dialer(KVService.session).dial(lab.peer('s1'), {
+    message: () => opened.resolve(),
+    closed: ended.resolve,
+  });
+  const ping = setInterval(() => session.send({ operations: [], cancelled: [] }), 50);
+  t.teardown(() => clearInterval(ping));
+  await opened.promise;
+
+  const setup = lab.client();
+  await setup.auth.addUser('app', 'secret');
+  await setup.auth.grantRole('app', 'root');
+  const epoch = (await lab.serving(lab.ids)).epoch;
+  const puts = new Map(lab.ids.map((id) => [id, 0]));
+  let isDone = false;
+  const writers = lab.ids.map(async (id) => {
+    const login = { user: 'app', password: 'secret' };
+    const client = clientFor(t, { endpoints: [lab.named(id).grpc], ...login });
+    while (!isDone) {
+      await client.put(id, 'x');
+      puts.set(id, (puts.get(id) ?? 0) + 1);
+    }
+  });
+  const flows = async (): Promise<void> => {
+    const before = new Map(puts);
+    await until('puts flow', () => [...puts].every(([id, n]) => n > (before.get(id) ?? 0) + 5));
+  };
+  await flows();
+  await enableUsers(setup);
+  for (const open of await Promise.all(lab.ids.map((id) => openAt(lab.peer(id), asClient))))
+    t.same(open, publicToPeers);
+  t.match(await ended.promise, /lack the cluster key/);
+  await Promise.race([flows(), ...writers]);
+  isDone = true;
+  await Promise.all(writers);
+  t.equal((await lab.serving(lab.ids)).epoch, epoch, 'nobody was evicted');
+});
+
+t.test("a stranger who names a member's address cannot read the key", async (t) => {
+  const ask = (address: string) =>
+    asProcess.call(
+      lab.peer('s1'),
+      KeyExchangeService.getKey,
+      { address, clusterId: '', keyName: '' },
+      { timeoutMs: 5_000 },
+    );
+  await t.rejects(ask('127.0.0.1:1'), /knows no member/);
+  const { key } = await ask(lab.peer('s2'));
+  t.ok(key);
+  t.throws(() => key && new Recipient().unwrap(key));
+});
+
+t.test('a wrong key opens no connection', async (t) => {
+  const pskCallback = () => ({ psk: Buffer.alloc(32), identity: 'guess' });
+  const socket = connect({ ...addressOf(lab.peer('s1')), pskCallback, rejectUnauthorized: false });
+  const outcome = new Promise((resolve) => {
+    socket.once('secureConnect', () => resolve('connected')).once('error', () => resolve('failed'));
+  });
+  t.equal(await outcome, 'failed');
+});
+
+t.test('a server that restarts without a quorum is closed', async (t) => {
+  await lab.killAll();
+  lab.start('s1');
+  await until('s1 listens', async () => (await lab.fetch('s1', '/v1/auth?local=true')).ok);
+  for (const network of [asClient, asProcess])
+    t.same(await openAt(lab.peer('s1'), network), publicToPeers);
+});
