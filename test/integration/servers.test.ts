@@ -114,6 +114,10 @@ t.test('a server is removed for good, unless that costs the majority', async (t)
   t.match(await post('add', 'server'), { message: 'etcdserver: given member URLs are invalid' });
 
   await remove('server-6');
+  await lab.logs('server-6', /stays out/);
+  await runVerb('member', 'add', 'server-6', lab.peer('server-6'), '--endpoints', grpc);
+  await t.resolves(lab.serving(lab.ids), 'a removed server that still runs returns');
+  await remove('server-6');
   await remove('server-2', lab.named('server-2').grpc);
   await lab.logs('server-2', /stays out/);
   const four = 'server-1,server-3,server-4,server-5';

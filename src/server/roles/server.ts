@@ -133,7 +133,7 @@ class Server {
   /** The polls that end before the roles stop. */
   readonly #polls = new Subscription();
   /** Set when the process listens. */
-  #stopSteps: ((leaves: boolean) => StopSteps) | undefined;
+  #stopSteps: ((leaves: boolean, isRemoved: boolean) => StopSteps) | undefined;
   #onListening: (running: RunningServer) => void = () => undefined;
 
   constructor(own: Starting, network: LocalNetwork) {
@@ -188,7 +188,11 @@ class Server {
         return { type: 'SurveyEnded' };
       },
       closeRoles: (job) => this.#closeRoles(job),
-      awaitReturn: () => bootstrap.awaitReturn(this.#stopSteps && this.#lastKnown()),
+      awaitReturn: async () => {
+        const input = await bootstrap.awaitReturn(this.#stopSteps && this.#lastKnown());
+        if (input.type === 'Admitted' && this.#stopSteps) this.#host.network.close();
+        return input;
+      },
       closeProbes: async () => {
         await bootstrap.closeProbes();
         return { type: 'Closed' };
@@ -371,7 +375,7 @@ class Server {
     const store = node?.store.open();
     const running = store?.then((opened) => node?.run(opened, this.#address));
     this.#polls.add(this.#rivals?.changes$.subscribe((event) => this.#host.life$.next(event)));
-    this.#stopSteps = (leaves) => ({
+    this.#stopSteps = (leaves, isRemoved) => ({
       recovery: () => this.#recovery?.stop(),
       // Clients go first, while the node and the coordinator still serve their last calls.
       clients: () => {
@@ -385,7 +389,8 @@ class Server {
       proxy: () => this.#proxy?.close(),
       coordinator: () => this.#coordinator?.stop(),
       connections: () => {
-        this.#host.network.close();
+        // A removed server goes on asking whether it may return.
+        if (!isRemoved) this.#host.network.close();
         return peers?.close();
       },
       telemetry: () => telemetry.close(),
@@ -441,7 +446,7 @@ class Server {
   async #closeRoles({ leaves, restart }: OfKind<Job, 'closeRoles'>): Promise<LifeInput> {
     assert(this.#stopSteps !== undefined, 'the process listens');
     this.#polls.unsubscribe();
-    await this.#stopInOrder(this.#stopSteps(leaves));
+    await this.#stopInOrder(this.#stopSteps(leaves, restart?.type === 'removed'));
     const own = this.#own;
     if (restart?.type === 'voteAdded') await storeVote(own, restart.name);
     const isVoteRemoved =
