@@ -107,7 +107,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   'copy/past': [operations, 'client', 'copy/archive'],
   'copy/undo': [operations, 'client', 'copy', 'copy/past'],
   'copy/import': [auth, operations, 'api/etcd', 'client', 'copy'],
-  'copy/move': [auth, operations, 'api/etcd', 'client', 'copy', 'copy/import'],
+  'copy/move': [auth, operations, 'api/etcd', 'client', 'copy', 'copy/import', 'copy/backup'],
   'copy/backup': [
     'model',
     auth,

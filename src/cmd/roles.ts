@@ -14,8 +14,8 @@ import type {
   ServerConfig,
 } from '../server/config.js';
 import type { ClientWorkers, ProcessHost, WorkersPlan } from '../server/host.js';
+import { placementOf } from '../server/placement.js';
 import { type RunningServer, startServer } from '../server/roles/server.js';
-import { placementOf } from './flags/cluster-list.js';
 import type { FlagsOf } from './flags/command.js';
 import type { CoordinatorFlags, NodeFlags, ProxyFlags, ServerFlags } from './flags/role-flags.js';
 import { type limitFlags, timingOf } from './flags/role-flags.js';

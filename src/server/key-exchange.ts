@@ -11,10 +11,9 @@ import {
 import type { Endpoint, Listener } from '../net/http/endpoint.js';
 import type { KeyRing } from '../rpc/key-ring.js';
 import { type Method, unary } from '../rpc/method.js';
-import type { Intent } from './bootstrap/intent.js';
 import type { Host } from './host.js';
 import { Recipient, wrap } from './key-wrap.js';
-import { addCommand, WaitReason } from './waiting.js';
+import { addCommand, type Named, WaitReason } from './waiting.js';
 
 /** Milliseconds that a process may take to show its public key, and to answer GetKey. The latter includes three dials back. */
 const [showMs, giveMs] = [1_000, 2_000];
@@ -23,11 +22,17 @@ const shareMs = 200;
 /** Milliseconds for which a process that has got its first key spreads it, before it ends the streams of those that lack it. */
 const spreadMs = 500;
 
+interface Own extends Named {
+  /** host:port on which it listens for its peers; empty: it has no peer port. */
+  readonly listen: string;
+  readonly isServer: boolean;
+}
+
 /** K1, K3: draws, fetches and gives the cluster key. Without a ring it does nothing: certificates then keep strangers out. */
 export class KeyExchange {
   /** Why a process of the cluster has given no key, the last time that one was asked; '' if it has. */
   obstacle = '';
-  readonly #own: Intent;
+  readonly #own: Own;
   readonly #host: Host;
   readonly #ring: KeyRing | undefined;
   readonly #reason: WaitReason;
@@ -40,7 +45,7 @@ export class KeyExchange {
   /** Ends when the port is closed that was opened only for a fetch. */
   #borrowed: Promise<unknown> = Promise.resolve();
 
-  constructor(own: Intent, host: Host) {
+  constructor(own: Own, host: Host) {
     this.#own = own;
     this.#host = host;
     this.#ring = own.listen === '' ? undefined : host.handshake.keys;

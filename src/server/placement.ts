@@ -1,6 +1,6 @@
-import { addressOf, isLoopback, isWildcard } from '../../base/address.js';
-import { KeychainError } from '../../base/errors.js';
-import type { ClusterList, PeersConfig } from '../../server/config.js';
+import { addressOf, isLoopback, isWildcard } from '../base/address.js';
+import { KeychainError } from '../base/errors.js';
+import type { ClusterList, PeersConfig } from './config.js';
 
 /* S1, S2: the one place that knows how the flags of a server spell its cluster and its address. Pure. */
 

@@ -14,7 +14,6 @@ import { bindRoutes, type Route } from '../net/http/route.js';
 import type { Call } from '../rpc/call.js';
 import { saidInHeaders } from '../rpc/handshake.js';
 import { type Definition, type Method, stream, unary } from '../rpc/method.js';
-import type { Intent } from './bootstrap/intent.js';
 import type { ProbeAddresses } from './config.js';
 import type { Host } from './host.js';
 
@@ -25,7 +24,12 @@ const newReasonMs = 3_000;
 /** Milliseconds between lines with the same reason. */
 const sameReasonMs = 30_000;
 
-type Named = Pick<Intent, 'id' | 'address' | 'wantsSpare'>;
+export interface Named {
+  readonly id: string;
+  /** host:port at which the others reach it. */
+  readonly address: string;
+  readonly wantsSpare: boolean;
+}
 
 export function addCommand({ id, address, wantsSpare }: Named): string {
   return commandLine(['member', 'add', ...(wantsSpare ? ['--spare'] : [])], [id, address]);

@@ -208,8 +208,7 @@ t.test(
     const ofEtcd = t.testdir({ member: { snap: { db: '' } } });
     for (const [line, message] of [
       [`--data-dir ${ofEtcd}`, /holds the data of etcd/],
-      ['--listen-client-urls https://a:1,http://b:1', /all addresses have TLS, or none/],
-      ['--listen-client-urls https://a:1,unix://b', /all addresses have TLS, or none/],
+      ['--listen-client-urls https://a:1,unix://b', /a Unix socket has no TLS/],
       ['--force-new-cluster --client-crl-file f', /recover.*\n.*no such check/],
       ['--cipher-suites TLS_RSA_WITH_AES_128_CBC_SHA', /name one of TLS_ECDHE/],
       ['--auto-compaction-mode size', /periodic or revision/],
@@ -228,7 +227,7 @@ t.test('a server stops at its start if no peer would accept its certificate', as
   });
   const start = (name: string) => {
     const words = [
-      ...place.split(' '),
+      ...place.replace('peer-urls http:', 'peer-urls https:').split(' '),
       '--initial-cluster=s1=127.0.0.1:2,s2=127.0.0.1:3',
       `--peer-cert-file=${join(dir, `${name}.crt`)}`,
       `--peer-key-file=${join(dir, `${name}.key`)}`,

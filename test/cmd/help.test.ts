@@ -44,7 +44,7 @@ t.test('the flags of a server are grouped, and the required ones come first', as
 
 t.test('a command of etcdctl that we lack gets a hint, and a typing error a guess', async (t) => {
   t.match(await errorOf('defrag --cluster'), /unknown command 'defrag'\n.*not needed/);
-  t.match(await errorOf('member add s4 --peer-urls=x'), /--cluster that lists all servers/);
+  t.match(await errorOf('member promote s4'), /It is not needed/);
   t.match(await errorOf('user get ann'), '`keychaindb user ls`');
   t.match(await errorOf('role get app'), '`keychaindb role ls`');
   t.match(await errorOf('--endpoints=a:1 get key'), 'Put flags after the command');

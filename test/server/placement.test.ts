@@ -1,5 +1,5 @@
 import t from 'tap';
-import { type ListFlags, placementOf } from '../../src/cmd/flags/cluster-list.js';
+import { type ListFlags, placementOf } from '../../src/server/placement.js';
 
 const list = new Map([
   ['s1', 'a:1'],

@@ -15,8 +15,6 @@ const hints: ReadonlyMap<string, string> = new Map(
     'endpoint hashkv':
       'Servers compare their data by themselves, and `keychaindb status` reports a difference.',
     'endpoint status': 'Use `keychaindb status`.',
-    'member add':
-      'Start the new server with a --cluster that lists all servers. It joins by itself.',
     'member promote':
       'It is not needed: a new server serves and votes as soon as it has caught up.',
     'member update':

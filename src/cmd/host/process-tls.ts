@@ -8,7 +8,7 @@ import { Access } from '../../rpc/access.js';
 import type { Handshake } from '../../rpc/handshake.js';
 import { anyServer, uriOf } from '../../rpc/identity.js';
 import type { ProcessTelemetry } from '../../server/host.js';
-import { type ListFlags, placementOf } from '../flags/cluster-list.js';
+import { type ListFlags, placementOf } from '../../server/placement.js';
 import {
   ciphersOf,
   clientAuthOf,

@@ -6,14 +6,22 @@ import { etcdMembersOf, listedIn, nodesOf } from '../../../src/model/view.js';
 import type { Definition } from '../../../src/rpc/method.js';
 import { check } from '../base/check.js';
 import type { SeededRandom } from '../base/seeded-random.js';
-import type { SimCluster } from './cluster.js';
 import { networkOf } from './host.js';
-import { clientAddressOf, type Machine } from './machine.js';
+import { clientAddressOf, type Machine, type Place } from './machine.js';
+import type { World } from './observer.js';
 import { SimProcess } from './process.js';
 
 /** Milliseconds that kubeadm gives one call, and between two tries. */
 const callMs = 2_000;
 const againMs = 500;
+
+interface Managed extends World {
+  readonly machines: readonly Machine[];
+  readonly leader: Place | undefined;
+  readonly token: string | undefined;
+  start(machine: Machine): void;
+  restart(machine: Machine, power: boolean): void;
+}
 
 /** An installer that changes the members by etcd's calls, as kubeadm does. It repeats each call until it succeeds. */
 export class Installer {
@@ -23,12 +31,12 @@ export class Installer {
   readonly unannounced = new Set<Machine>();
   /** The servers whose change has not ended. */
   readonly busy = new Set<Machine>();
-  readonly #cluster: SimCluster;
+  readonly #cluster: Managed;
   readonly #random: SeededRandom;
   readonly #process: SimProcess;
   readonly #network: ReturnType<typeof networkOf>;
 
-  constructor(cluster: SimCluster, random: SeededRandom) {
+  constructor(cluster: Managed, random: SeededRandom) {
     this.#cluster = cluster;
     this.#random = random;
     this.#process = new SimProcess('installer', cluster.schedule, random.fork(), 0);

@@ -44,7 +44,7 @@ export const simulated: readonly Mutant[] = [
     hunt: 'provoke: drained',
     edits: [
       {
-        file: 'coordinator/registry/registry.ts',
+        file: 'coordinator/registry/decision.ts',
         find: 'length >= minCopies ||',
         put: 'length >= 1 ||',
       },
