@@ -109,6 +109,8 @@ t.test('the bump of a recovery is no gap', async (t) => {
   const archive = new SimArchive(new SeededRandom(1));
   const world = new Script(1, { archive, compaction: {} });
   await world.begin();
+  // A write that the archive lacks would be a gap.
+  await world.clients.disconnect();
   await world.done('the first timeline is written', archive.caughtUp(world));
   await new LostQuorum(world, world.clients).strike({ mayLag: false });
   await world.done('the second timeline is written', archive.caughtUp(world));
