@@ -135,7 +135,7 @@ async function membersIn(
       peerURLs: [urlOf(known?.address || address, hasPeerTls)],
       clientURLs: [...(id === node?.id ? extra : []), ...directory.urlsOf(id)],
       // A replica is no learner: it serves all calls, and etcd's clients would skip it when they sync their endpoints.
-      isLearner: learner,
+      isLearner: known?.learner === false ? false : learner,
     };
   });
   const unstarted = announced.filter((each) => each.node === '');
