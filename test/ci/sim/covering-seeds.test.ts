@@ -7,18 +7,17 @@ import { seed as first } from '../../support/seed.js';
 
 /* Any change of the code gives a seed another course. So each situation is provoked (rare-situations.ts) until a run meets it. */
 
-/** The rarest situation comes in one run of ten. */
+/** The rarest situation, a longer log that is reinstated, comes in a few runs of a hundred. */
 const triesMax = 100;
 
 tap.setTimeout(0);
 
 tap.test('clusters keep their promises in every situation', { timeout: 0 }, async (t) => {
   const coverage = new Coverage();
-  let seed = first - 1;
   // The later situations are rarer, and their runs meet many of the earlier ones.
   for (const provoke of mustMeet.toReversed()) {
-    for (let tries = 0; tries < triesMax && !coverage.met.has(provoke); tries += 1) {
-      seed += 1;
+    // Each situation has the same seeds, so that a change which moves one situation leaves the others alone.
+    for (let seed = first; seed < first + triesMax && !coverage.met.has(provoke); seed += 1) {
       const { met, failure } = await runSeed(seed, { provoke });
       t.equal(failure?.error, undefined, `npm run sim -- --provoke '${provoke}' --seed ${seed}`);
       coverage.add(met);
