@@ -79,10 +79,11 @@ t.test('one command line serves a whole life, with TLS and users', async (t) => 
   await write('swapped');
 
   await removeMember(lab, 's3');
-  await isAliveAndUnready(t, lab, 's3', /s3 was removed from the cluster/);
+  await isAliveAndUnready(t, lab, 's3', /s3: it was removed from the cluster/);
   await write('removed');
   await lab.kill('s3', 'SIGTERM');
   lab.start('s3');
+  await client.addMember('s3', lab.peer('s3'));
   await hasVoters(t, lab, ['s1', 's2-2', 's3-2'], 'a removed server returns with its data');
 
   await lab.killAll();
