@@ -75,7 +75,8 @@ async function outcomeOf([cluster, directory]: Row, hasEtcdFlags: boolean): Prom
   await world.pass(8_000);
   const { raft, node } = machine;
   if (raft?.status.leader !== undefined && isVoter(raft.status.group, raft.id)) return raft.id;
-  return node === undefined ? 'waits' : 'no vote';
+  const hasClosed = world.coverage.met.has('life: its roles are closed after its removal');
+  return node === undefined || hasClosed ? 'waits' : 'no vote';
 }
 
 t.setTimeout(300_000);
