@@ -178,6 +178,9 @@ for (const product of ['keychaindb', 'etcd'] as const) {
       const writes = write(operator, stop.signal);
       for (const name of ['m2', 'm3']) await operator.add(t, name, { asLearner: true });
 
+      const promoteFounder = operator.etcdctl('member', 'promote', await operator.idOf('m1'));
+      await t.rejects(promoteFounder, /can only promote a learner member\n/);
+
       const lost = await operator.idOf('m2');
       await lab.kill('m2');
       await operator.remove('m2');

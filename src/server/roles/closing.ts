@@ -15,7 +15,8 @@ const pollMs = 25;
 const waitMsMax = 0.8 * writeAttemptMs;
 
 /**
- * K1: `auth enable` returns when the peer ports are closed. It is refused where it would leave them open, or cut this proxy off.
+ * K1: `auth enable` waits for the peer ports to close, but not beyond `waitMsMax`: its success does not prove that they have.
+ * It is refused where it would leave them open, or cut this proxy off.
  * @param isOfServer the proxy gets the key from its server
  */
 export function closing(
