@@ -7,7 +7,7 @@ import { readVerbs, writeVerbs } from '../model/operations/lookup.js';
 import type { Queue } from '../telemetry/metrics.js';
 import type { RequestMeter } from '../telemetry/request-meter.js';
 import { leasesMax, parkedReadsMax, stagedBytesMax, stagedEntriesMax } from './protocol/limits.js';
-import { hasReadLease } from './protocol/read-lease.js';
+import { hasReadLease } from './protocol/reads/read-lease.js';
 import type { NodeState } from './protocol/state.js';
 import { loadingReadsMax, type Reads } from './requests/reads.js';
 import type { Writes } from './requests/writes.js';

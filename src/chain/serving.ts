@@ -19,7 +19,7 @@ import type { Channel, ChannelHandler } from '../rpc/streams/channel.js';
 import type { NodeContext, SharedOptions } from './context.js';
 import { LimitWatch, sampleMax, type Usage } from './near-limits.js';
 import type { ChainEffect } from './protocol/inputs.js';
-import { indexBound } from './protocol/space.js';
+import { indexBound } from './protocol/writes/space.js';
 import { type SenderOf, sendersAt } from './requests/authors.js';
 import { type Pending, PendingRequests, resultOf } from './requests/pending.js';
 import { Reads } from './requests/reads.js';

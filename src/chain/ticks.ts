@@ -1,6 +1,6 @@
 import { type Cancel, type Clock, every } from '../base/clock.js';
-import { activationDue } from './protocol/activation.js';
 import type { ChainInput } from './protocol/inputs.js';
+import { activationDue } from './protocol/links/activation.js';
 import type { NodeState } from './protocol/state.js';
 import type { Vitals } from './vitals.js';
 

@@ -8,8 +8,8 @@ import type { NodeVitals } from '../gen/keychaindb/v1/coordinator.js';
 import type { EventLog } from '../log/event-log.js';
 import type { Records } from '../log/records.js';
 import { countsIn } from '../model/view.js';
-import type { SpaceReport } from './protocol/space.js';
 import type { NodeState } from './protocol/state.js';
+import type { SpaceReport } from './protocol/writes/space.js';
 
 /*
  * What a node measures about its disk, its process and its peers. It judges nothing: no limit fits all machines, so the coordinators

@@ -2,7 +2,7 @@ import { combineLatest, of } from 'rxjs';
 import { dialedHere, isWildcard } from '../base/address.js';
 import { KeychainError } from '../base/errors.js';
 import { exitCodes } from '../base/exit-codes.js';
-import { comparePaceDefault } from '../chain/protocol/comparison.js';
+import { comparePaceDefault } from '../chain/protocol/divergence/comparison.js';
 import { checkRestore } from '../copy/backup/restore-mark.js';
 import type { OperationLimits } from '../model/operations/limits.js';
 import type { ProtocolVersion } from '../rpc/streams/protocol-version.js';

@@ -1,6 +1,6 @@
 import t from 'tap';
-import { comparePaceDefault } from '../../src/chain/protocol/comparison.js';
-import { heartbeatOf } from '../../src/chain/protocol/report.js';
+import { comparePaceDefault } from '../../src/chain/protocol/divergence/comparison.js';
+import { heartbeatOf } from '../../src/chain/protocol/links/report.js';
 import type { NodeHeartbeat } from '../../src/gen/keychaindb/v1/coordinator.js';
 import { PureCluster } from '../support/pure-cluster.js';
 import { view } from '../support/views.js';

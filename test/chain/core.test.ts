@@ -1,7 +1,7 @@
 import t from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
-import { activationDue } from '../../src/chain/protocol/activation.js';
-import { heartbeatOf } from '../../src/chain/protocol/report.js';
+import { activationDue } from '../../src/chain/protocol/links/activation.js';
+import { heartbeatOf } from '../../src/chain/protocol/links/report.js';
 import { startState } from '../../src/chain/protocol/start.js';
 import { headerTo } from '../../src/chain/protocol/turn.js';
 import type { Member, View } from '../../src/gen/keychaindb/v1/coordinator.js';

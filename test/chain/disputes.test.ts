@@ -1,6 +1,9 @@
 import t from 'tap';
-import { comparePaceDefault, passesOfCopy } from '../../src/chain/protocol/comparison.js';
-import { heartbeatOf } from '../../src/chain/protocol/report.js';
+import {
+  comparePaceDefault,
+  passesOfCopy,
+} from '../../src/chain/protocol/divergence/comparison.js';
+import { heartbeatOf } from '../../src/chain/protocol/links/report.js';
 import { Standing, type View } from '../../src/gen/keychaindb/v1/coordinator.js';
 import { PureCluster, timing } from '../support/pure-cluster.js';
 import { view } from '../support/views.js';

@@ -1,7 +1,7 @@
 import t from 'tap';
 import { timingDefault } from '../../src/base/timing.js';
-import { LinkHealth, type Probe } from '../../src/chain/protocol/link-health.js';
-import { joinReport } from '../../src/chain/protocol/report.js';
+import { LinkHealth, type Probe } from '../../src/chain/protocol/links/link-health.js';
+import { joinReport } from '../../src/chain/protocol/links/report.js';
 import { LinkSymptom, MemberState } from '../../src/gen/keychaindb/v1/coordinator.js';
 import { PureCluster, timing } from '../support/pure-cluster.js';
 import { view } from '../support/views.js';

@@ -1,6 +1,6 @@
 import t from 'tap';
 import { recordLevelKnown } from '../../src/base/record-level.js';
-import { heartbeatOf } from '../../src/chain/protocol/report.js';
+import { heartbeatOf } from '../../src/chain/protocol/links/report.js';
 import { factsOf, newProcess } from '../../src/coordinator/detector/detector.js';
 import { isGone } from '../../src/coordinator/detector/notices.js';
 import { decide } from '../../src/coordinator/registry/registry.js';

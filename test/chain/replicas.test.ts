@@ -1,7 +1,7 @@
 import t from 'tap';
 import { recordLevelKnown } from '../../src/base/record-level.js';
-import { heartbeatOf } from '../../src/chain/protocol/report.js';
-import { transfersMax } from '../../src/chain/protocol/spares.js';
+import { heartbeatOf } from '../../src/chain/protocol/links/report.js';
+import { transfersMax } from '../../src/chain/protocol/links/spares.js';
 import { sourceOf } from '../../src/chain/protocol/views.js';
 import type { View } from '../../src/gen/keychaindb/v1/coordinator.js';
 import { everyoneIn } from '../../src/model/view.js';

@@ -3,9 +3,17 @@ import t, { type Test } from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { systemRandom } from '../../src/base/random.js';
-import { comparePaceDefault } from '../../src/chain/protocol/comparison.js';
-import { partOfKeys, partOfLease, partOfUsers } from '../../src/chain/protocol/doubts.js';
-import { disputeOf, messageOf, type StatePart } from '../../src/chain/protocol/findings.js';
+import { comparePaceDefault } from '../../src/chain/protocol/divergence/comparison.js';
+import {
+  partOfKeys,
+  partOfLease,
+  partOfUsers,
+} from '../../src/chain/protocol/divergence/doubts.js';
+import {
+  disputeOf,
+  messageOf,
+  type StatePart,
+} from '../../src/chain/protocol/divergence/findings.js';
 import { type NodeHandle, startNode } from '../../src/chain/runtime.js';
 import { Standing } from '../../src/gen/keychaindb/v1/coordinator.js';
 import {

@@ -1,6 +1,6 @@
 import t from 'tap';
 import { recordLevelKnown } from '../../src/base/record-level.js';
-import { joinReport } from '../../src/chain/protocol/report.js';
+import { joinReport } from '../../src/chain/protocol/links/report.js';
 import { MemberState } from '../../src/gen/keychaindb/v1/coordinator.js';
 import { PureCluster, promise, tellsCommit } from '../support/pure-cluster.js';
 import { view } from '../support/views.js';

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { heartbeatOf } from '../../src/chain/protocol/report.js';
+import { heartbeatOf } from '../../src/chain/protocol/links/report.js';
 import { type Packet, PureCluster, timing } from '../support/pure-cluster.js';
 import { view } from '../support/views.js';
 

@@ -1,9 +1,9 @@
 import t from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
-import { firstRound } from '../../src/chain/protocol/catch-up.js';
+import { droppable, feedFrom, isBaseDue } from '../../src/chain/protocol/compaction/retention.js';
 import { logBoundsDefault } from '../../src/chain/protocol/limits.js';
-import { heartbeatOf } from '../../src/chain/protocol/report.js';
-import { droppable, feedFrom, isBaseDue } from '../../src/chain/protocol/retention.js';
+import { firstRound } from '../../src/chain/protocol/links/catch-up.js';
+import { heartbeatOf } from '../../src/chain/protocol/links/report.js';
 import { headerTo } from '../../src/chain/protocol/turn.js';
 import { FollowDown } from '../../src/gen/keychaindb/v1/chain.js';
 import { PureCluster, timing } from '../support/pure-cluster.js';

@@ -1,6 +1,6 @@
 import t from 'tap';
-import { fillOf } from '../../src/chain/protocol/retention.js';
-import { canRewrite, isTight, spaceReport } from '../../src/chain/protocol/space.js';
+import { fillOf } from '../../src/chain/protocol/compaction/retention.js';
+import { canRewrite, isTight, spaceReport } from '../../src/chain/protocol/writes/space.js';
 import { PureCluster, timing } from '../support/pure-cluster.js';
 import { view } from '../support/views.js';
 

@@ -3,7 +3,7 @@ import t from 'tap';
 import { assert } from '../../src/base/assert.js';
 import { noBytes, toMapKey } from '../../src/base/bytes.js';
 import { commitThrough, cutSuffix, emptyLedger, stageBlock } from '../../src/chain/ledger/fold.js';
-import { comparePaceDefault, stateEnd } from '../../src/chain/protocol/comparison.js';
+import { comparePaceDefault, stateEnd } from '../../src/chain/protocol/divergence/comparison.js';
 import type { ChainInput } from '../../src/chain/protocol/inputs.js';
 import { CommitChanges } from '../../src/chain/store/node-log.js';
 import { rememberLedger } from '../../src/chain/store/node-store.js';

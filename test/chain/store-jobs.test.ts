@@ -1,13 +1,13 @@
 import t from 'tap';
-import { startState } from '../../src/chain/protocol/start.js';
-import type { NodeState } from '../../src/chain/protocol/state.js';
 import {
   type Garbage,
   isSaveDueBefore,
   type JobFacts,
   needsFullPass,
   nextJob,
-} from '../../src/chain/protocol/store-jobs.js';
+} from '../../src/chain/protocol/compaction/store-jobs.js';
+import { startState } from '../../src/chain/protocol/start.js';
+import type { NodeState } from '../../src/chain/protocol/state.js';
 import { identityOf } from '../../tools/lab/chain/pure-node.js';
 import { timing } from '../support/pure-cluster.js';
 

@@ -1,6 +1,6 @@
-import { comparePaceDefault } from '../../src/chain/protocol/comparison.js';
+import { comparePaceDefault } from '../../src/chain/protocol/divergence/comparison.js';
 import type { ChainEvent } from '../../src/chain/protocol/events.js';
-import { hasReadLease } from '../../src/chain/protocol/read-lease.js';
+import { hasReadLease } from '../../src/chain/protocol/reads/read-lease.js';
 import type { View } from '../../src/gen/keychaindb/v1/coordinator.js';
 import type { EntryId, RequestId } from '../../src/gen/keychaindb/v1/log.js';
 import { isHead, isTail, servesIn } from '../../src/model/view.js';

@@ -1,6 +1,6 @@
 import { promiseMs } from '../../src/base/timing.js';
 import type { LogBounds } from '../../src/chain/ledger/log-range.js';
-import { comparePaceDefault } from '../../src/chain/protocol/comparison.js';
+import { comparePaceDefault } from '../../src/chain/protocol/divergence/comparison.js';
 import type { ChainEvent } from '../../src/chain/protocol/events.js';
 import type { ChainInput } from '../../src/chain/protocol/inputs.js';
 import { logBoundsDefault } from '../../src/chain/protocol/limits.js';

@@ -4,28 +4,33 @@ import type { Decision } from '../../log/loop/loop.js';
 import { applyRule, type Rules } from '../../log/loop/subscribers.js';
 import { type Name, nameKey } from '../../model/view.js';
 import type { StoreChanges } from '../ledger/fold.js';
-import { onViewPersisted, sayToNamed, showView, tryActivate } from './activation.js';
-import * as compare from './compare.js';
-import * as disputes from './disputes.js';
-import * as downstream from './downstream.js';
+import { compactHistory } from './compaction/history.js';
+import { dropLog, onBaseWritten, onChunksStored, onInstalled } from './compaction/snapshot.js';
+import * as compare from './divergence/compare.js';
+import * as disputes from './divergence/disputes.js';
 import type { ChainEvent } from './events.js';
-import { expireSessions } from './expiry.js';
-import { compactHistory } from './history.js';
+import { expireSessions } from './expiry/expiry.js';
+import { answerLeases, onLeasesAsked, tickLeases } from './expiry/leases.js';
+import { prolongTokens, reportTokens } from './expiry/tokens.js';
 import type { ChainEffect, ChainInput } from './inputs.js';
-import { answerLeases, onLeasesAsked, tickLeases } from './leases.js';
 import { clockMarginMs } from './limits.js';
-import { followClock } from './own-entry.js';
-import { askForPromises, isRoundDue, onPromiseGrant, onPromiseRequest } from './promise.js';
-import * as read from './read.js';
-import { onReplicaAnswer, onReplicaQuery, onTicketTaken, tickReplica } from './replica-reads.js';
-import { dropLog, onBaseWritten, onChunksStored, onInstalled } from './snapshot.js';
-import { noteRoom, tickSpace } from './space.js';
-import { feedSpares, onFeedOffer, tickSpares } from './spares.js';
+import { onViewPersisted, sayToNamed, showView, tryActivate } from './links/activation.js';
+import * as downstream from './links/downstream.js';
+import { feedSpares, onFeedOffer, tickSpares } from './links/spares.js';
+import * as upstream from './links/upstream.js';
+import { askForPromises, isRoundDue, onPromiseGrant, onPromiseRequest } from './reads/promise.js';
+import * as read from './reads/read.js';
+import {
+  onReplicaAnswer,
+  onReplicaQuery,
+  onTicketTaken,
+  tickReplica,
+} from './reads/replica-reads.js';
 import type { ClockReading, NodeState } from './state.js';
-import { prolongTokens, reportTokens } from './tokens.js';
 import { isForMe, Turn } from './turn.js';
-import * as upstream from './upstream.js';
-import { onCommitNotice, onWritesReceived } from './write.js';
+import { followClock } from './writes/own-entry.js';
+import { noteRoom, tickSpace } from './writes/space.js';
+import { onCommitNotice, onWritesReceived } from './writes/write.js';
 
 /**
  * Decides one input. Pure, except that it changes `state`: through events, and directly for bookkeeping such as the requests that

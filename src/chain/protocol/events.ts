@@ -5,8 +5,8 @@ import type { Kinds } from '../../log/loop/subscribers.js';
 import type { Name } from '../../model/view.js';
 import type { Ledger, StagedEntry } from '../ledger/ledger.js';
 import type { LogMark } from '../ledger/log-range.js';
-import type { ComparisonEvent } from './comparison.js';
-import type { FindingsEvent } from './findings.js';
+import type { ComparisonEvent } from './divergence/comparison.js';
+import type { FindingsEvent } from './divergence/findings.js';
 
 /** The follower gets the log after the entry `after`, and before that a base that ends there if it needs one. */
 type Reconciled = { link: number; dial: number; from: Name; after: EntryId };

@@ -19,12 +19,12 @@ import {
   stageBlock,
 } from '../ledger/fold.js';
 import { everythingKept, keptFrom } from '../ledger/log-range.js';
-import { firstRound, roundAfter } from './catch-up.js';
-import { afterCopy, comparisonRules } from './comparison.js';
+import { afterCopy, comparisonRules } from './divergence/comparison.js';
+import { findingsRules } from './divergence/findings.js';
 import type { ChainEvent } from './events.js';
-import { findingsRules } from './findings.js';
-import { noKeyLeases } from './key-leases.js';
-import { neededBy, readLeaseEnd } from './read-lease.js';
+import { noKeyLeases } from './expiry/key-leases.js';
+import { firstRound, roundAfter } from './links/catch-up.js';
+import { neededBy, readLeaseEnd } from './reads/read-lease.js';
 import type { DownLink, NodeState, UpLink } from './state.js';
 
 /** Applies an event to the state, in place. A replay runs only this function: no clock, no effects. */

@@ -8,8 +8,8 @@ import type { Name } from '../../model/view.js';
 import type { ToldOutcome } from '../ledger/fold.js';
 import type { Ledger } from '../ledger/ledger.js';
 import type { LogMark } from '../ledger/log-range.js';
-import type { AskedRange, PeerHash, RangeHash, StateRange } from './comparison.js';
-import type { StatePart } from './findings.js';
+import type { AskedRange, PeerHash, RangeHash, StateRange } from './divergence/comparison.js';
+import type { StatePart } from './divergence/findings.js';
 import type {
   Evaluated,
   LeaseRequest,

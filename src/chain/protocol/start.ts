@@ -9,13 +9,13 @@ import { everyoneIn, nameKey } from '../../model/view.js';
 import { emptyLedger } from '../ledger/fold.js';
 import type { Ledger } from '../ledger/ledger.js';
 import { everythingKept, type Kept, type LogBounds } from '../ledger/log-range.js';
-import { type ComparePace, comparePaceDefault, emptyComparison } from './comparison.js';
-import { findingsFrom } from './findings.js';
-import { noKeyLeases } from './key-leases.js';
+import { type ComparePace, comparePaceDefault, emptyComparison } from './divergence/comparison.js';
+import { findingsFrom } from './divergence/findings.js';
+import { noKeyLeases } from './expiry/key-leases.js';
 import { logBoundsDefault, sessionSilenceMs } from './limits.js';
-import { newReplica } from './replica-reads.js';
-import { spaceAtStart } from './space.js';
+import { newReplica } from './reads/replica-reads.js';
 import type { NodeIdentity, NodeState, NodeTiming } from './state.js';
+import { spaceAtStart } from './writes/space.js';
 
 /** The state that a process finds on its disk. */
 export interface Remembered {

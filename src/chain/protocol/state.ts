@@ -6,9 +6,9 @@ import type { OperationLimits } from '../../model/operations/limits.js';
 import type { Name } from '../../model/view.js';
 import type { Lease, Ledger } from '../ledger/ledger.js';
 import type { Kept, LogBounds } from '../ledger/log-range.js';
-import type { Comparison } from './comparison.js';
-import type { Findings } from './findings.js';
-import type { KeyLeases } from './key-leases.js';
+import type { Comparison } from './divergence/comparison.js';
+import type { Findings } from './divergence/findings.js';
+import type { KeyLeases } from './expiry/key-leases.js';
 import type { Evaluated, LeaseRequest, ReadRequest, Token } from './messages.js';
 
 export interface NodeIdentity extends Name {

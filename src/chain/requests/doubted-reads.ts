@@ -2,8 +2,8 @@ import { toMapKey } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { type KeyRange, namesOf, rangeOfName } from '../../model/operations/key-range.js';
 import type { StateView } from '../../model/operations/state-read.js';
-import { partOfKeys, reportingKeys, whyInDoubt } from '../protocol/doubts.js';
-import type { StatePart } from '../protocol/findings.js';
+import { partOfKeys, reportingKeys, whyInDoubt } from '../protocol/divergence/doubts.js';
+import type { StatePart } from '../protocol/divergence/findings.js';
 import type { NodeState } from '../protocol/state.js';
 
 /* Reads of parts that are in doubt (R18). The core names only a revision, so the shell knows which keys a read depends on. */

@@ -11,12 +11,12 @@ import type { Answer, AskedRead, KeyRead, StateRead } from '../../model/operatio
 import { keyReadVerbs } from '../../model/operations/standby.js';
 import type { StateView } from '../../model/operations/state-read.js';
 import { objectOf } from '../ledger/fold.js';
-import { hasDoubts, partOfBackup } from '../protocol/doubts.js';
+import { hasDoubts, partOfBackup } from '../protocol/divergence/doubts.js';
 import type { Effect } from '../protocol/inputs.js';
 import { parkedReadsMax } from '../protocol/limits.js';
 import type { LeaseRequest, ReadRequest, Token } from '../protocol/messages.js';
-import { oldestReadable, revisionNow, stagedAt } from '../protocol/read.js';
-import { isConfirmed, nextTicket } from '../protocol/replica-reads.js';
+import { oldestReadable, revisionNow, stagedAt } from '../protocol/reads/read.js';
+import { isConfirmed, nextTicket } from '../protocol/reads/replica-reads.js';
 import { originOfRevision, revisionAtTime } from '../store/entry-of-revision.js';
 import { DecisionState, StoredState } from '../store/stored-state.js';
 import { replaced } from '../store/version-store.js';

@@ -1,8 +1,7 @@
 import { isDamage } from '../../base/errors.js';
 import { blockPrefix, blocksBetween, rangeOfPrefix, versionPrefix } from '../../log/engine/keys.js';
 import { emptyRevision } from '../ledger/fold.js';
-import { logBoundsDefault } from '../protocol/limits.js';
-import { fillOf } from '../protocol/retention.js';
+import { fillOf } from '../protocol/compaction/retention.js';
 import {
   type Garbage,
   isSaveDueBefore,
@@ -11,7 +10,8 @@ import {
   type JobType,
   needsFullPass,
   nextJob,
-} from '../protocol/store-jobs.js';
+} from '../protocol/compaction/store-jobs.js';
+import { logBoundsDefault } from '../protocol/limits.js';
 import { chunkBytesMax, deleteRecords } from './base.js';
 import { Checkpointer, type CheckpointOptions, type CheckpointParts } from './checkpointer.js';
 import { compactionShareDefault } from './limits.js';
@@ -41,7 +41,7 @@ const retryMs = 60_000;
 /** A full pass spares only the lists that have read a page within this many milliseconds. */
 const activeListMs = 1_000;
 
-/** Runs the jobs that `protocol/store-jobs.ts` chooses, one at a time, beside the writes of the chain. */
+/** Runs the jobs that `protocol/compaction/store-jobs.ts` chooses, one at a time, beside the writes of the chain. */
 export class Compaction {
   readonly #parts: CompactionParts;
   readonly #options: CompactionOptions;

@@ -3,7 +3,7 @@ import type { DataFolder } from '../../log/directory/data-folder.js';
 import { missingRecord, putSealed, unseal } from '../../log/engine/record.js';
 import type { Store } from '../../log/open-log.js';
 import { type Damage, damageOf, openLog } from '../../log/open-log.js';
-import { mayKeepPart } from '../protocol/space.js';
+import { mayKeepPart } from '../protocol/writes/space.js';
 import { incompleteKey } from './base.js';
 import { readLeaseMaxKey, remember, seenKey } from './node-store.js';
 

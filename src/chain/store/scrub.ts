@@ -36,8 +36,8 @@ import {
   partOfSession,
   partOfUsers,
   partWithPrefix,
-} from '../protocol/doubts.js';
-import { describePart, type StatePart } from '../protocol/findings.js';
+} from '../protocol/divergence/doubts.js';
+import { describePart, type StatePart } from '../protocol/divergence/findings.js';
 import type { ChainInput } from '../protocol/inputs.js';
 import type { NodeState } from '../protocol/state.js';
 import { readWholeBase } from './base.js';

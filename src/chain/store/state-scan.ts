@@ -29,7 +29,7 @@ import {
   type RangeHash,
   type StateRange,
   stateEnd,
-} from '../protocol/comparison.js';
+} from '../protocol/divergence/comparison.js';
 import type { ChainEffect, ChainInput } from '../protocol/inputs.js';
 import { readWatermark, rememberRecord } from './node-store.js';
 import { Replay } from './replay.js';

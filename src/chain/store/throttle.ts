@@ -1,9 +1,9 @@
 import { type Clock, nextTurn } from '../../base/clock.js';
 import { Pace } from '../../base/pace.js';
 import type { Ledger } from '../ledger/ledger.js';
-import { fillOf, isWorthBase } from '../protocol/retention.js';
-import { isTight } from '../protocol/space.js';
+import { fillOf, isWorthBase } from '../protocol/compaction/retention.js';
 import type { NodeState } from '../protocol/state.js';
+import { isTight } from '../protocol/writes/space.js';
 import type { VersionStore } from './version-store.js';
 
 /** Milliseconds of work between two pauses. */

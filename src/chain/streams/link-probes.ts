@@ -12,7 +12,7 @@ import {
 } from '../../gen/keychaindb/v1/coordinator.js';
 import { everyoneIn, fedOf, isFed, isServing, nameKey, servesIn } from '../../model/view.js';
 import type { Acceptor, Channel, Dialer } from '../../rpc/streams/channel.js';
-import { LinkHealth } from '../protocol/link-health.js';
+import { LinkHealth } from '../protocol/links/link-health.js';
 import type { NodeState } from '../protocol/state.js';
 
 /** Fills a packet of any usual network, also a jumbo frame. */

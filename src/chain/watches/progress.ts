@@ -1,5 +1,5 @@
 import type { Clock } from '../../base/clock.js';
-import { newestCommittable } from '../protocol/replica-reads.js';
+import { newestCommittable } from '../protocol/reads/replica-reads.js';
 import type { NodeState } from '../protocol/state.js';
 import type { ClientWatch, Feed, Reader } from './feed.js';
 

@@ -7,7 +7,7 @@ import {
 import { memoryBounds } from '../../base/memory-bounds.js';
 import type { Timing } from '../../base/timing.js';
 import { slowMemberMsDefault, timingDefault } from '../../base/timing.js';
-import { comparePaceDefault } from '../../chain/protocol/comparison.js';
+import { comparePaceDefault } from '../../chain/protocol/divergence/comparison.js';
 import { logBoundsDefault } from '../../chain/protocol/limits.js';
 import { compactionShareDefault } from '../../chain/store/limits.js';
 import { txnOperationsMax, txnPartsMax } from '../../model/operations/txn-check.js';

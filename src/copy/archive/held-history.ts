@@ -1,5 +1,5 @@
-import { fillOf } from '../../chain/protocol/retention.js';
-import { bytesLeft } from '../../chain/protocol/space.js';
+import { fillOf } from '../../chain/protocol/compaction/retention.js';
+import { bytesLeft } from '../../chain/protocol/writes/space.js';
 import type { ShippingParts } from './shipping.js';
 
 /*

@@ -1,7 +1,7 @@
 import type { Clock } from '../../base/clock.js';
 import { leaveDamage } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
-import { hasReadLease } from '../../chain/protocol/read-lease.js';
+import { hasReadLease } from '../../chain/protocol/reads/read-lease.js';
 import type { NodeHandle } from '../../chain/runtime.js';
 import type { EntryId } from '../../gen/keychaindb/v1/log.js';
 import type { EventLog } from '../../log/event-log.js';

@@ -7,7 +7,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { type BehaviorSubject, distinctUntilChanged, map, merge, Observable, tap } from 'rxjs';
 import { type Clock, every } from '../../base/clock.js';
 import type { Timing } from '../../base/timing.js';
-import { hasReadLease } from '../../chain/protocol/read-lease.js';
+import { hasReadLease } from '../../chain/protocol/reads/read-lease.js';
 import type { Standby } from '../../gen/keychaindb/v1/auth.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import { isStandby } from '../../model/auth/users.js';

@@ -1,6 +1,6 @@
 import { exhaustMap, filter, merge, type Observable, startWith } from 'rxjs';
 import { KeychainError } from '../../base/errors.js';
-import { isFedSlowly } from '../../chain/protocol/catch-up.js';
+import { isFedSlowly } from '../../chain/protocol/links/catch-up.js';
 import type { NodeState } from '../../chain/protocol/state.js';
 import type { Removal } from '../../chain/runtime.js';
 import { openStore, type StoreFault } from '../../chain/store/open-store.js';

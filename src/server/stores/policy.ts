@@ -1,5 +1,5 @@
 import { toHex } from '../../base/bytes.js';
-import { roomOf } from '../../chain/protocol/space.js';
+import { roomOf } from '../../chain/protocol/writes/space.js';
 import { epochsAhead } from '../../copy/backup/restore-coordinator.js';
 import type { NodeStatus, View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { EntryId } from '../../gen/keychaindb/v1/log.js';

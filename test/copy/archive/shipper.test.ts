@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import t from 'tap';
 import { Pace } from '../../../src/base/pace.js';
-import { bytesLeft } from '../../../src/chain/protocol/space.js';
+import { bytesLeft } from '../../../src/chain/protocol/writes/space.js';
 import { newestName, parseSegment } from '../../../src/copy/archive/layout.js';
 import { committedParts, readSnapshotParts } from '../../../src/copy/archive/snapshots.js';
 import { txnRequestOf } from '../../../src/model/operations/transaction.js';

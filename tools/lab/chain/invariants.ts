@@ -3,7 +3,7 @@ import { toMapKey } from '../../../src/base/bytes.js';
 import { idAt } from '../../../src/chain/ledger/epoch-ranges.js';
 import { leaseChangesOf } from '../../../src/chain/ledger/leases.js';
 import type { Ledger } from '../../../src/chain/ledger/ledger.js';
-import { isReplica } from '../../../src/chain/protocol/replica-reads.js';
+import { isReplica } from '../../../src/chain/protocol/reads/replica-reads.js';
 import type { NodeState } from '../../../src/chain/protocol/state.js';
 import { deletedRangesOf } from '../../../src/model/operations/records.js';
 import { countsIn, isTail, servesIn } from '../../../src/model/view.js';

@@ -1,4 +1,4 @@
-import { hasReadLease } from '../../../src/chain/protocol/read-lease.js';
+import { hasReadLease } from '../../../src/chain/protocol/reads/read-lease.js';
 import { MemberState } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import { isEligible, isShort, isSurvivor, memberOf, servingOf } from '../../../src/model/view.js';
 import { check } from '../base/check.js';

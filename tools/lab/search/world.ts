@@ -1,10 +1,10 @@
 import { promiseMs } from '../../../src/base/timing.js';
-import { comparePaceDefault } from '../../../src/chain/protocol/comparison.js';
+import { comparePaceDefault } from '../../../src/chain/protocol/divergence/comparison.js';
 import type { ChainEvent } from '../../../src/chain/protocol/events.js';
 import type { ChainInput } from '../../../src/chain/protocol/inputs.js';
 import { checkpointMsMin, leaseLookMs } from '../../../src/chain/protocol/limits.js';
+import { joinReport } from '../../../src/chain/protocol/links/report.js';
 import type { ReadRequest } from '../../../src/chain/protocol/messages.js';
-import { joinReport } from '../../../src/chain/protocol/report.js';
 import { startState } from '../../../src/chain/protocol/start.js';
 import type { NodeTiming } from '../../../src/chain/protocol/state.js';
 import type { JoinReport } from '../../../src/gen/keychaindb/v1/coordinator.js';

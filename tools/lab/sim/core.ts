@@ -1,5 +1,5 @@
 import { equalBytes } from '../../../src/base/bytes.js';
-import { isSuspect } from '../../../src/chain/protocol/disputes.js';
+import { isSuspect } from '../../../src/chain/protocol/divergence/disputes.js';
 import { type Member, MemberState, type View } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import {
   isShort,

@@ -1,5 +1,5 @@
 import { timingDefault } from '../../../src/base/timing.js';
-import { hasReadLease } from '../../../src/chain/protocol/read-lease.js';
+import { hasReadLease } from '../../../src/chain/protocol/reads/read-lease.js';
 import { MemberState } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import { check } from '../base/check.js';
 import { SeededRandom } from '../base/seeded-random.js';

@@ -1,5 +1,8 @@
 import type { Timing } from '../../../src/base/timing.js';
-import { type ComparePace, comparePaceDefault } from '../../../src/chain/protocol/comparison.js';
+import {
+  type ComparePace,
+  comparePaceDefault,
+} from '../../../src/chain/protocol/divergence/comparison.js';
 import { logBoundsDefault } from '../../../src/chain/protocol/limits.js';
 import type { CompactionOptions } from '../../../src/chain/store/compaction.js';
 import type { OperationLimits } from '../../../src/model/operations/limits.js';

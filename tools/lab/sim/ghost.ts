@@ -1,7 +1,7 @@
 import { emptyRevision, revisionOf } from '../../../src/chain/ledger/fold.js';
 import type { ChainEvent } from '../../../src/chain/protocol/events.js';
-import { owesAgainst } from '../../../src/chain/protocol/promise.js';
-import { hasReadLease } from '../../../src/chain/protocol/read-lease.js';
+import { owesAgainst } from '../../../src/chain/protocol/reads/promise.js';
+import { hasReadLease } from '../../../src/chain/protocol/reads/read-lease.js';
 import type { NodeHandle } from '../../../src/chain/runtime.js';
 import { mayBeReinstated } from '../../../src/coordinator/registry/min-copies.js';
 import { type Member, MemberState, type View } from '../../../src/gen/keychaindb/v1/coordinator.js';

@@ -1,5 +1,5 @@
 import { crc32 } from '../../../src/base/crc32.js';
-import { comparePaceDefault } from '../../../src/chain/protocol/comparison.js';
+import { comparePaceDefault } from '../../../src/chain/protocol/divergence/comparison.js';
 import { CheckFailure, check } from '../base/check.js';
 import { SeededRandom } from '../base/seeded-random.js';
 import type { RevisionOperation } from '../revisions/operation.js';

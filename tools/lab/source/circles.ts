@@ -25,14 +25,17 @@ export function importsOfFiles(root: string, folders: readonly string[]): Import
   return new Map(files.map((file) => [file, importsOf(file)]));
 }
 
+/** The chain's protocol is one module. Its subfolders group rules by subject, and those rules call each other. */
+const folderOf = (file: string): string => dirname(file).replace(/(?<=chain\/protocol)\/.*/, '');
+
 /** The same imports, between the folders in which the files lie. */
 export function importsOfFolders(files: Imports): Imports {
   const folders = new Map<string, Set<string>>();
   for (const [file, imported] of files) {
-    const folder = dirname(file);
+    const folder = folderOf(file);
     const of = folders.get(folder) ?? new Set();
     folders.set(folder, of);
-    for (const other of imported) if (dirname(other) !== folder) of.add(dirname(other));
+    for (const other of imported) if (folderOf(other) !== folder) of.add(folderOf(other));
   }
   return folders;
 }

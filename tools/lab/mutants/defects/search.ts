@@ -8,7 +8,7 @@ export const searched: readonly Mutant[] = [
     hunt: 'search: a member is cut off and removed while a write is under way',
     edits: [
       {
-        file: 'chain/protocol/read-lease.ts',
+        file: 'chain/protocol/reads/read-lease.ts',
         find: `    !state.removed &&
     state.active !== undefined &&`,
         put: '    state.active !== undefined &&',
@@ -21,12 +21,12 @@ export const searched: readonly Mutant[] = [
     hunt: 'search: a member is cut off and removed while a write is under way',
     edits: [
       {
-        file: 'chain/protocol/promise.ts',
+        file: 'chain/protocol/reads/promise.ts',
         find: 'if (seen === undefined || state.removed || !servesIn(seen, from)) return;',
         put: 'if (seen === undefined || state.removed || !servesIn(state.active ?? seen, from)) return;',
       },
       {
-        file: 'chain/protocol/promise.ts',
+        file: 'chain/protocol/reads/promise.ts',
         find: `  const member = memberOf(seen, from);
   if (member === undefined) return;
   if (readLeaseMs`,
@@ -42,7 +42,7 @@ export const searched: readonly Mutant[] = [
     hunt: 'search: a member was promoted, and another removed, before the head hears of either',
     edits: [
       {
-        file: 'chain/protocol/promise.ts',
+        file: 'chain/protocol/reads/promise.ts',
         find: 'if (until <= last || servesIn(view, name) || state.stopped.has(key)) continue;',
         put: `if (until <= last || servesIn(view, name) || state.stopped.has(key)) continue;
     if (state.active === undefined || !servesIn(state.active, name)) continue;`,
@@ -55,7 +55,7 @@ export const searched: readonly Mutant[] = [
     hunt: 'search: a member is cut off and removed while a write is under way',
     edits: [
       {
-        file: 'chain/protocol/activation.ts',
+        file: 'chain/protocol/links/activation.ts',
         find: 'if (owesAgainst(state, seen, now)) return;',
         put: 'void owesAgainst;',
       },
@@ -67,7 +67,7 @@ export const searched: readonly Mutant[] = [
     hunt: 'search: a member is cut off and removed while a write is under way',
     edits: [
       {
-        file: 'chain/protocol/read-lease.ts',
+        file: 'chain/protocol/reads/read-lease.ts',
         find: '.filter((m) => !sameName(m, self) && countsIn(active, m) && countsIn(seen, m))',
         put: '.filter((m) => !sameName(m, self) && countsIn(active, m) && countsIn(seen, m) && m === active.members.at(-1))',
       },
@@ -79,7 +79,7 @@ export const searched: readonly Mutant[] = [
     hunt: 'search: a member joins a chain of one, which is removed',
     edits: [
       {
-        file: 'chain/protocol/read-lease.ts',
+        file: 'chain/protocol/reads/read-lease.ts',
         find: '.filter((m) => !sameName(m, self) && countsIn(active, m) && countsIn(seen, m))',
         put: '.filter((m) => !sameName(m, self) && servesIn(active, m) && countsIn(seen, m))',
       },
@@ -91,7 +91,7 @@ export const searched: readonly Mutant[] = [
     hunt: 'search: members crash, restart and go on alone',
     edits: [
       {
-        file: 'chain/protocol/activation.ts',
+        file: 'chain/protocol/links/activation.ts',
         find: 'if (servesIn(seen, state.self) && now < state.bootWaitUntil) return;',
         put: 'void servesIn;',
       },
@@ -103,7 +103,7 @@ export const searched: readonly Mutant[] = [
     hunt: 'search: the chain is reordered while a write is under way',
     edits: [
       {
-        file: 'chain/protocol/upstream.ts',
+        file: 'chain/protocol/links/upstream.ts',
         find: 'if (!sameEntry(common, ledger.last)) {',
         put: 'if (!sameEntry(common, ledger.last) && ledger.last.index < 0) {',
       },
@@ -127,7 +127,7 @@ export const searched: readonly Mutant[] = [
     hunt: 'search: the chain is reordered while a write is under way',
     edits: [
       {
-        file: 'chain/protocol/activation.ts',
+        file: 'chain/protocol/links/activation.ts',
         find: `  if (isHead(view, state.self)) {
     // The head's token is its activation (R7).
     if (isTail(view, state.self)) takeToken(turn);`,
@@ -143,7 +143,7 @@ export const searched: readonly Mutant[] = [
     hunt: 'search: the chain is reordered while a write is under way',
     edits: [
       {
-        file: 'chain/protocol/downstream.ts',
+        file: 'chain/protocol/links/downstream.ts',
         find: 'return isHead(active, state.self) || state.up?.reconciled === true;',
         put: 'return true;',
       },
@@ -155,7 +155,7 @@ export const searched: readonly Mutant[] = [
     hunt: 'search: a write is staged when the chain changes, and its request is repeated',
     edits: [
       {
-        file: 'chain/protocol/activation.ts',
+        file: 'chain/protocol/links/activation.ts',
         find: "  turn.emit({ type: 'Activated', view, now });",
         put: `  turn.emit({ type: 'Activated', view, now });
   const { ledger } = state;
@@ -183,7 +183,7 @@ export const searched: readonly Mutant[] = [
     hunt: 'search: a member is promoted while a write is on its way to it',
     edits: [
       {
-        file: 'chain/protocol/write.ts',
+        file: 'chain/protocol/writes/write.ts',
         find: 'if (joining !== undefined) {',
         put: 'if (joining !== undefined && limit.index < 0) {',
       },
@@ -195,7 +195,7 @@ export const searched: readonly Mutant[] = [
     hunt: 'search: members crash, restart and go on alone',
     edits: [
       {
-        file: 'chain/protocol/write.ts',
+        file: 'chain/protocol/writes/write.ts',
         find: 'return up.syncedThrough.index < ledger.synced.index ? up.syncedThrough : ledger.synced;',
         put: 'return up.syncedThrough.index < ledger.last.index ? up.syncedThrough : ledger.last;',
       },
@@ -207,7 +207,7 @@ export const searched: readonly Mutant[] = [
     hunt: 'search: members crash, restart and go on alone',
     edits: [
       {
-        file: 'chain/protocol/write.ts',
+        file: 'chain/protocol/writes/write.ts',
         find: 'let limit = syncedThrough(state);',
         put: 'let limit = ledger.synced;',
       },
@@ -219,7 +219,7 @@ export const searched: readonly Mutant[] = [
     hunt: 'search: a write is staged when the chain changes, and its request is repeated',
     edits: [
       {
-        file: 'chain/protocol/write.ts',
+        file: 'chain/protocol/writes/write.ts',
         find: 'waitFor(state, staged, evaluatedEarlier(write.asked), write.token);',
         put: `const early = { index: staged.index, revision: staged.index, generation: staged.generation, existed: false };
     turn.effect({ type: 'answerWrite', token: write.token, outcome: early, evaluated: evaluatedEarlier(write.asked) });`,
@@ -257,12 +257,12 @@ export const searched: readonly Mutant[] = [
     hunt: 'search: dirty reads while the chain changes',
     edits: [
       {
-        file: 'chain/protocol/read.ts',
+        file: 'chain/protocol/reads/read.ts',
         find: 'return key !== undefined && !mayLackRevision && stagedVersionsOf(ledger, key) === undefined;',
         put: 'return key !== undefined;',
       },
       {
-        file: 'chain/protocol/read.ts',
+        file: 'chain/protocol/reads/read.ts',
         find: 'conclude(turn, waiting, verdict, 0);',
         put: 'conclude(turn, waiting, verdict, read.isLocal || read.key === undefined ? 0 : state.ledger.last.index);',
       },
@@ -274,7 +274,7 @@ export const searched: readonly Mutant[] = [
     hunt: 'search: dirty reads while the chain changes',
     edits: [
       {
-        file: 'chain/protocol/read.ts',
+        file: 'chain/protocol/reads/read.ts',
         find: 'return key !== undefined && !mayLackRevision && stagedVersionsOf(ledger, key) === undefined;',
         put: 'return key !== undefined && !mayLackRevision;',
       },
@@ -286,7 +286,7 @@ export const searched: readonly Mutant[] = [
     hunt: 'search: a dirty read comes while a query is on its way',
     edits: [
       {
-        file: 'chain/protocol/read.ts',
+        file: 'chain/protocol/reads/read.ts',
         find: 'const { waiting, self, nextNonce: firstNonce } = turn.state;',
         put: `const { waiting, self } = turn.state;
   const firstNonce = 0;`,
@@ -299,17 +299,17 @@ export const searched: readonly Mutant[] = [
     hunt: 'search: reader and tail are removed together',
     edits: [
       {
-        file: 'chain/protocol/read.ts',
+        file: 'chain/protocol/reads/read.ts',
         find: '!sameName(tail, state.self) && hasReadLease(state, now) ?',
         put: '!sameName(tail, state.self) ?',
       },
       {
-        file: 'chain/protocol/read.ts',
+        file: 'chain/protocol/reads/read.ts',
         find: 'if (!state.authority || !hasReadLease(state, now)) return;',
         put: 'if (!state.authority) return;',
       },
       {
-        file: 'chain/protocol/read.ts',
+        file: 'chain/protocol/reads/read.ts',
         find: 'answer.epoch === query.epoch && hasReadLease(state, now))',
         put: 'answer.epoch === query.epoch)',
       },
@@ -321,7 +321,7 @@ export const searched: readonly Mutant[] = [
     hunt: 'search: a member is cut off and removed while a write is under way',
     edits: [
       {
-        file: 'chain/protocol/draft.ts',
+        file: 'chain/protocol/writes/draft.ts',
         find: 'waitFor(this.#state, id, evaluated, write.token);',
         put: `const outcome = { index: id.index, revision: id.index, generation: id.generation, existed: false };
       turn.effect({ type: 'answerWrite', token: write.token, outcome, evaluated });`,
@@ -346,7 +346,7 @@ export const searched: readonly Mutant[] = [
     hunt: 'search: a lease is renewed at a head that lacks a commit notice',
     edits: [
       {
-        file: 'chain/protocol/leases.ts',
+        file: 'chain/protocol/expiry/leases.ts',
         find: 'through === undefined || watermark.index < Math.min(through, last.index)',
         put: 'through === undefined',
       },
@@ -358,7 +358,7 @@ export const searched: readonly Mutant[] = [
     hunt: 'search: a range is read while a write is under way, and a member is removed',
     edits: [
       {
-        file: 'chain/protocol/replica-reads.ts',
+        file: 'chain/protocol/reads/replica-reads.ts',
         find: '(state.authority ? ledger.watermark : ledger.last).index',
         put: 'ledger.watermark.index',
       },
@@ -370,7 +370,7 @@ export const searched: readonly Mutant[] = [
     hunt: 'search: a range is read while a write is under way, and a member is removed',
     edits: [
       {
-        file: 'chain/protocol/read.ts',
+        file: 'chain/protocol/reads/read.ts',
         find: `if (each.read.key === undefined) waiting.reads.push(told);
       else conclude(turn, told, showOrRefuse(state, told.read), through);`,
         put: 'conclude(turn, told, showOrRefuse(state, told.read), each.read.key === undefined ? 0 : through);',
@@ -383,7 +383,7 @@ export const searched: readonly Mutant[] = [
     hunt: 'search: the newest revision is asked for while a write is under way, and a member is removed',
     edits: [
       {
-        file: 'chain/protocol/read.ts',
+        file: 'chain/protocol/reads/read.ts',
         find: 'withRevision && ledger.revision > ledger.committedRevision;',
         put: 'withRevision && ledger.revision < ledger.committedRevision;',
       },
@@ -395,7 +395,7 @@ export const searched: readonly Mutant[] = [
     hunt: 'search: a transaction is sent again while members go',
     edits: [
       {
-        file: 'chain/protocol/write.ts',
+        file: 'chain/protocol/writes/write.ts',
         find: 'if (session !== undefined && answerRepeated(turn, session, write)) return;',
         put: `const isKnown = session !== undefined && write.asked.$case !== 'txn';
   if (isKnown && answerRepeated(turn, session, write)) return;`,
@@ -408,7 +408,7 @@ export const searched: readonly Mutant[] = [
     hunt: 'search: a lease with a checkpoint is renewed while the head changes',
     edits: [
       {
-        file: 'chain/protocol/leases.ts',
+        file: 'chain/protocol/expiry/leases.ts',
         find: 'if (lease.checkpointMs !== undefined) return false;',
         put: 'void lease;',
       },
@@ -420,7 +420,7 @@ export const searched: readonly Mutant[] = [
     hunt: 'search: a spare is read while its source is cut off and removed',
     edits: [
       {
-        file: 'chain/protocol/downstream.ts',
+        file: 'chain/protocol/links/downstream.ts',
         find: '(down?.link === link ? ledger.last : ledger.watermark).index',
         put: '(down?.link === link || link > 0 ? ledger.last : ledger.watermark).index',
       },
@@ -444,7 +444,7 @@ export const searched: readonly Mutant[] = [
     hunt: 'search: a spare is read while its feed and its answers are late',
     edits: [
       {
-        file: 'chain/protocol/replica-reads.ts',
+        file: 'chain/protocol/reads/replica-reads.ts',
         find: 'return replica.sent + 1;',
         put: 'return replica.sent + (awaitsAnswer(replica) ? 0 : 1);',
       },
@@ -456,12 +456,12 @@ export const searched: readonly Mutant[] = [
     hunt: 'search: a spare is read after an entry that raises no revision',
     edits: [
       {
-        file: 'chain/protocol/replica-reads.ts',
+        file: 'chain/protocol/reads/replica-reads.ts',
         find: "{ $case: 'replicaAnswer', value: { nonce, watermark } }",
         put: "{ $case: 'replicaAnswer', value: { nonce, watermark: { ...watermark, index: ledger.committedRevision } } }",
       },
       {
-        file: 'chain/protocol/replica-reads.ts',
+        file: 'chain/protocol/reads/replica-reads.ts',
         find: `watermark.index <= ledger.watermark.index &&
     holds(ledger.epochRanges, watermark);`,
         put: 'watermark.index <= ledger.committedRevision && holds !== undefined;',
@@ -474,7 +474,7 @@ export const searched: readonly Mutant[] = [
     hunt: 'search: a spare asks a member that is not the tail, and the chain is reordered',
     edits: [
       {
-        file: 'chain/protocol/replica-reads.ts',
+        file: 'chain/protocol/reads/replica-reads.ts',
         find: 'if (watermark.index < Math.min(through, ledger.last.index)) return',
         put: 'if (through < 0) return',
       },
@@ -484,7 +484,9 @@ export const searched: readonly Mutant[] = [
     name: 'a short view commits',
     rule: 'C2',
     hunt: 'search: a view gets short while a write is under way, and any eligible store goes on',
-    edits: [{ file: 'chain/protocol/write.ts', find: 'if (isShort(active)) return;', put: '' }],
+    edits: [
+      { file: 'chain/protocol/writes/write.ts', find: 'if (isShort(active)) return;', put: '' },
+    ],
   },
   {
     name: 'a short view serves strong reads',
@@ -492,7 +494,7 @@ export const searched: readonly Mutant[] = [
     hunt: 'search: the member of a short view is cut off, and the others go on without it',
     edits: [
       {
-        file: 'chain/protocol/read-lease.ts',
+        file: 'chain/protocol/reads/read-lease.ts',
         find: 'isShort(state.active) || isShort(state.seen)',
         put: 'state.removed',
       },

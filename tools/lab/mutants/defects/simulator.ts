@@ -56,7 +56,7 @@ export const simulated: readonly Mutant[] = [
     hunt: 'provoke: snapshot broken off',
     edits: [
       {
-        file: 'chain/protocol/snapshot.ts',
+        file: 'chain/protocol/compaction/snapshot.ts',
         find: 'if (chunk.last) turn',
         put: 'if (chunk.sequence + 1 === Math.max(1, install.chunks - 1)) turn',
       },
@@ -176,7 +176,7 @@ export const simulated: readonly Mutant[] = [
     hunt: 'provoke: dirty read',
     edits: [
       {
-        file: 'chain/protocol/draft.ts',
+        file: 'chain/protocol/writes/draft.ts',
         find: 'has: (name) => ledger.dirty.has(name),',
         put: 'has: () => false,',
       },
@@ -258,7 +258,9 @@ export const simulated: readonly Mutant[] = [
     name: 'deletions are refused on a full disk',
     rule: 'R31',
     hunt: 'simulate: fillsAndEmpties',
-    edits: [{ file: 'chain/protocol/space.ts', find: 'if (!grows) return undefined;', put: '' }],
+    edits: [
+      { file: 'chain/protocol/writes/space.ts', find: 'if (!grows) return undefined;', put: '' },
+    ],
   },
   {
     name: 'the space alarm never ends',
@@ -266,7 +268,7 @@ export const simulated: readonly Mutant[] = [
     hunt: 'simulate: fillsAndEmpties',
     edits: [
       {
-        file: 'chain/protocol/space.ts',
+        file: 'chain/protocol/writes/space.ts',
         find: 'now - before.since < alarmMsMin',
         put: 'now >= before.since',
       },
@@ -319,7 +321,11 @@ export const simulated: readonly Mutant[] = [
     rule: 'A1',
     hunt: 'provoke: dirty read',
     edits: [
-      { file: 'chain/protocol/draft.ts', find: 'author: write.author,', put: 'author: undefined,' },
+      {
+        file: 'chain/protocol/writes/draft.ts',
+        find: 'author: write.author,',
+        put: 'author: undefined,',
+      },
     ],
   },
   {
