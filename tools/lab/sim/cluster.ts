@@ -127,6 +127,7 @@ export class SimCluster {
     this.network = new Network(this.schedule, this.random.fork());
     this.#flags = new Flags(this, options);
     this.hasSpares = (spares ?? layout?.replicas ?? layout?.length) !== undefined;
+    if (layout?.setsMinimum) this.histories.askedMinimums.add(layout.minCopies);
     if (layout !== undefined) for (const site of serversOf(layout)) this.#addSite(site);
     else if (servers !== undefined) this.#addMachines('s', serverRoles, servers.count);
     else {
@@ -266,6 +267,12 @@ export class SimCluster {
     operator.addMember({ id, address, spare, expectedEpoch: 0 }, 1_000).catch(() => undefined);
   }
 
+  /** `chain min-copies`; 0 is the default. A refusal is ignored. */
+  setMinCopies(operator: Operator | undefined, count: number): void {
+    this.histories.askedMinimums.add(count);
+    operator?.setMinCopies({ count, expectedEpoch: 0 }, 1_000).catch(() => undefined);
+  }
+
   startAll(): void {
     const { servers, hasEtcdFlags } = this.#options;
     if (hasEtcdFlags && this.#installer === undefined && servers?.founders !== undefined)
@@ -285,7 +292,7 @@ export class SimCluster {
     } else if (spares?.length && !view?.length)
       operator?.setChainLength({ length: spares.length, expectedEpoch: 0 }, 1_000).catch(refused);
     else if (count !== undefined && view?.minCopiesOverride === undefined)
-      operator?.setMinCopies({ count, expectedEpoch: 0 }, 1_000).catch(refused);
+      this.setMinCopies(operator, count);
     else return;
     this.schedule.after(300, () => this.#configure());
   }
@@ -310,7 +317,9 @@ export class SimCluster {
     };
     const host = this.#hostOf(machine, process, failed);
     machine.host = host;
-    startServer(this.#flags.of(machine, process), host)
+    const config = this.#flags.of(machine, process);
+    machine.listed = [...(config.coordinator?.cluster?.servers.keys() ?? [])];
+    startServer(config, host)
       .then((running) => {
         if (isCurrent()) machine.running = running;
         return running.exited;

@@ -4,7 +4,7 @@ import { check } from '../base/check.js';
 import type { Coverage } from './coverage.js';
 import type { Machine } from './machine.js';
 
-/* The checks of the minimum of copies (C1, C5). The ghost holds each commit against that minimum. */
+/* The checks of the minimum of copies (C1, C5). The ghost holds each commit against `expected-copies.ts`. */
 
 /** All that the minimum may depend on, as text. */
 export function operatorSettings(view: View): string {
@@ -16,6 +16,7 @@ export function operatorSettings(view: View): string {
 
 /** For two views that follow each other. */
 export function checkMinimumChange(before: View, after: View, coverage: Coverage): void {
+  if (after.lineage !== before.lineage) return;
   const [was, is] = [before.minCopies ?? 1, after.minCopies ?? 1];
   const serving = servingOf(after);
   const facts = { epoch: after.epoch, was, is };
@@ -35,17 +36,10 @@ export function checkMinimumChange(before: View, after: View, coverage: Coverage
   check(!isDrained, 'copies', 'no drain leaves a view short', facts);
 }
 
-/** For a healed cluster: two or more servers need a majority of the copies, of which a witness stands for one, but at least two. Separate nodes need one. */
-export function checkDefaultMinimum(view: View | undefined, machines: readonly Machine[]): void {
+/** For a healed cluster: separate nodes need one copy, unless an operator has asked for more. */
+export function checkSeparateNodes(view: View | undefined, machines: readonly Machine[]): void {
   if (view === undefined || view.minCopiesOverride !== undefined) return;
   const { minCopies = 1 } = view;
-  const serving = machines.filter(({ id }) => servingOf(view).some((m) => m.id === id));
-  const members = serving.filter(({ id }) => view.members.some((m) => m.id === id && !m.spare));
-  const witnesses = view.witness === undefined ? 0 : 1;
-  const isMajority = minCopies >= 2 && 2 * (minCopies + witnesses) > members.length + witnesses;
-  const facts = { minCopies, members: members.length };
-  if (serving.some(({ isServer }) => !isServer))
-    check(minCopies === 1, 'copies', 'separate nodes serve while one is left', facts);
-  else if (members.filter(({ raft }) => raft !== undefined).length >= 2)
-    check(isMajority, 'copies', 'a write needs a majority of servers', facts);
+  if (machines.some(({ isServer }) => !isServer))
+    check(minCopies === 1, 'copies', 'separate nodes serve while one is left', { minCopies });
 }

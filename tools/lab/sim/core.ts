@@ -11,7 +11,7 @@ import {
 } from '../../../src/model/view.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import type { SimCluster } from './cluster.js';
-import { checkDefaultMinimum } from './copies.js';
+import { checkSeparateNodes } from './copies.js';
 import type { Machine, Place } from './machine.js';
 
 /** Milliseconds for which the core must stay whole: longer than detection and a read lease together. */
@@ -86,7 +86,7 @@ export class Core {
       this.heal();
       return schedule.now - wholeSince >= wholeMs;
     });
-    checkDefaultMinimum(this.#cluster.ghost.decided, this.#cluster.machines);
+    checkSeparateNodes(this.#cluster.ghost.decided, this.#cluster.machines);
   }
 
   /** Ends processes outside of the core, and starts and resumes those in it. */
@@ -197,9 +197,7 @@ export class Core {
     if (view === undefined || leader?.coordinator === undefined) return;
     const all = [...view.members, ...view.others];
     if ((view.minCopiesOverride ?? 0) > 1 && isShort(view))
-      leader.coordinator.operator
-        .setMinCopies({ count: 0, expectedEpoch: 0 }, 1_000)
-        .catch(() => undefined);
+      this.#cluster.setMinCopies(leader.coordinator.operator, 0);
     // Without a length no spare begins a chain.
     const keepsLength = this.#cluster.hasSpares && view.members.length > 0;
     if (!keepsLength && view.length !== lengthMost && all.some((m) => m.spare && !m.learner)) {

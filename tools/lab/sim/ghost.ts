@@ -21,6 +21,7 @@ import { checkNode } from '../chain/invariants.js';
 import { type LogEntry, logEntryOf, requestName } from '../revisions/log-entry.js';
 import { checkMinimumChange } from './copies.js';
 import type { Coverage } from './coverage.js';
+import type { ExpectedCopies } from './expected-copies.js';
 import type { SimProcess } from './process.js';
 import { ReplicaWatch } from './replica-watch.js';
 
@@ -87,6 +88,8 @@ export class Ghost {
   #ordered = 0;
   /** Newest view that any coordinator has applied. */
   decided: View | undefined;
+  /** Set with the first view. */
+  copies: ExpectedCopies | undefined;
   readonly #views = new Map<number, string>();
   /** "generation/index" → the entry: created once. */
   readonly #created = new Map<string, GhostEntry>();
@@ -343,7 +346,7 @@ export class Ghost {
     this.#coverage.count('synced by a snapshot');
   }
 
-  /** C1: when an entry is committed, and so before any acknowledgment, as many nodes have synced it as the view demands. */
+  /** C1: when an entry is committed, and so before any acknowledgment, as many nodes have synced it as the view and the plan demand. */
   #checkCopies({ active, entries }: Watched, index: number): void {
     if (active === undefined) return;
     const holds = (node: Watched): boolean =>
@@ -353,8 +356,10 @@ export class Ghost {
       .map(nameKey)
       .filter((name) => this.#incarnations.get(name)?.some(holds));
     const { minCopies = 1, epoch, ofServers } = active;
-    const facts = { index, holders, minCopies, epoch };
-    check(holders.length >= minCopies, 'copies', 'enough disks have a committed entry', facts);
+    const expected = this.copies?.inEpoch(epoch) ?? Infinity;
+    const facts = { index, holders, minCopies, expected, epoch };
+    const isEnough = holders.length >= Math.max(minCopies, expected);
+    check(isEnough, 'copies', 'enough disks have a committed entry', facts);
     if (holders.length > 1 || everyoneIn(active).length < 3) return;
     this.#coverage.count(ofServers ? 'server committed alone' : 'last of a chain served alone');
   }
@@ -523,6 +528,7 @@ export class Ghost {
     if (before !== undefined && view.epoch <= before.epoch) return;
     if (before !== undefined && !this.mayLose) this.#changed(before, view);
     this.decided = view;
+    this.copies?.follow(view);
   }
 
   /** Invariant 11: the limits of one change of the chain. */

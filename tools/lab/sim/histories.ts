@@ -1,11 +1,17 @@
+import type { View } from '../../../src/gen/keychaindb/v1/coordinator.js';
+import { isFullMember, nodesOf } from '../../../src/model/view.js';
 import { check } from '../base/check.js';
 import { CommittedChanges } from './committed-changes.js';
 import type { Coverage } from './coverage.js';
+import { ExpectedCopies } from './expected-copies.js';
 import { Ghost } from './ghost.js';
 import { LastStore } from './last-store.js';
 import type { Disk, Machine } from './machine.js';
 import { MemberChanges } from './member-checks.js';
 import { RaftWatch } from './raft-watch.js';
+
+/** The further servers of a list join like new ones. */
+const foundersMax = 5;
 
 /** What the checkers know of one cluster id (R34). */
 export class History {
@@ -34,6 +40,10 @@ export class Histories {
   newest: History;
   /** An operator has confirmed a recovery, so the next new cluster id is that of a successor. */
   expectsSuccessor = false;
+  /** The servers that the operator's last recovery has named as answering. */
+  answering: readonly string[] = [];
+  /** The counts that an operator has given to `chain min-copies`. */
+  readonly askedMinimums = new Set<number>();
   /** An operator has restored a backup, so the next new cluster begins with one entry of this revision. */
   restoredRevision: number | undefined;
   readonly #all: History[];
@@ -61,6 +71,18 @@ export class Histories {
     const facts = { id: machine.id, clusters: [...origins].map(({ id }) => id) };
     check(origins.size === 1, 'founding', 'there are never two clusters', facts);
     return history;
+  }
+
+  /** @param first the first view of the cluster, which the coordinator on this machine has applied */
+  expectedCopies(history: History, machine: Machine, first: View): ExpectedCopies {
+    const witness = this.#machines.find(({ isWitness }) => isWitness);
+    const answersAsMember = (id: string): boolean =>
+      nodesOf(first).some((node) => node.id === id && isFullMember(node));
+    const founders =
+      history.origin === history
+        ? machine.listed.slice(0, foundersMax).filter((id) => id !== witness?.id)
+        : this.answering.filter(answersAsMember);
+    return new ExpectedCopies({ founders, hasWitness: witness !== undefined }, this.askedMinimums);
   }
 
   #withId(id: string): History {

@@ -40,7 +40,10 @@ export async function strikeDuringCopy(
   const others = machines.filter((machine) => machine !== copier);
   cluster.trace(copier.id, `is ${cause}, and copies slowly`);
   cluster.slowCopies.add(copier.id);
-  if (cause === 'replaced') cluster.changeDisk(copier);
+  if (cause === 'replaced') {
+    cluster.changeDisk(copier);
+    copier.replaces = true;
+  }
   cluster.start(copier);
   const hasBegun = (): boolean =>
     copier.node?.state.up?.heard === true &&

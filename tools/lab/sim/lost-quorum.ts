@@ -102,6 +102,7 @@ export class LostQuorum {
       let answer = await this.ask(machine);
       if (!(answer instanceof KeychainError)) {
         plan = answer;
+        cluster.histories.answering = [plan.kept, ...plan.rejoining];
         answer = await this.ask(cluster.named(plan.kept), plan);
       }
       if (!(answer instanceof KeychainError)) return true;

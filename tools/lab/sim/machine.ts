@@ -92,6 +92,9 @@ export class Machine {
     this.roles = options.kinds.map((kind) => new Place(kind, this));
   }
 
+  /** The ids in the list with which its last process has started. Empty: it runs a separate role. */
+  listed: readonly string[] = [];
+
   get isServer(): boolean {
     return this.roles.length > 1 || this.isWitness;
   }

@@ -184,6 +184,7 @@ export class ProcessObserver implements RoleObserver {
       history.id ||= toHex(view.clusterId);
       history.lastStore.followView(history.ghost.decided, view, raft.state.applied);
       history.changes.checkView(history.ghost.decided, view);
+      history.ghost.copies ??= this.#cluster.histories.expectedCopies(history, machine, view);
       history.ghost.decide(view);
       const members = view.members.map((m) => `${m.id}:${m.state}`).join(' ');
       const evictions = coordinator.evictionsOf(view);

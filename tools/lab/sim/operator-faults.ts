@@ -86,7 +86,7 @@ export const spares: Fault = (weather, random) => {
 export const minimumChanges: Fault = (weather, random) => {
   const count = random.int(weather.cluster.of('node').length + 1);
   weather.did('minimum changes', 'operator', `sets the minimum of copies to ${count}`);
-  asked(weather, random)?.operator.setMinCopies({ count, expectedEpoch: 0 }, 1_000).catch(refused);
+  weather.cluster.setMinCopies(asked(weather, random)?.operator, count);
 };
 
 /** All serving nodes die, and an operator gives them up too soon, but forgets to name one of them. */
