@@ -1,7 +1,7 @@
 import { assert } from '../base/assert.js';
 import { equalBytes, noBytes, toHex } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
-import { withoutMinCopies } from '../coordinator/registry/min-copies.js';
+import { withRecoveredCopies } from '../coordinator/registry/min-copies.js';
 import { epochsAhead } from '../copy/backup/restore-coordinator.js';
 import { Member, MemberState, type View } from '../gen/keychaindb/v1/coordinator.js';
 import type { RaftGroup } from '../gen/keychaindb/v1/log.js';
@@ -221,8 +221,8 @@ export function foundSuccessor(
   const mayBeCutOff = mayRun.some((each) => !survey.answers.some((a) => a.address === each));
   const at = Math.max(0, Math.floor(wall) - (mayBeCutOff ? surveyMsMax : 0));
   const recovery = { clusterId: former.clusterId, at, storeId, last };
-  const view: View = {
-    ...withoutMinCopies(former),
+  const successor: View = {
+    ...former,
     clusterId,
     epoch,
     lineage: former.lineage + 1,
@@ -249,6 +249,7 @@ export function foundSuccessor(
     // V4: the named zones may be the lost ones.
     zones: undefined,
   };
+  const view = withRecoveredCopies(successor, new Set(survivors.map((each) => each.id)));
   return { view, addresses: [address], group: loneGroup(kept, survivors, former) };
 }
 

@@ -138,10 +138,17 @@ t.test('the members of the last full view stay eligible until the next one', asy
   t.equal(chain.join('b'), 'cdb 3');
 });
 
-t.test('each command that lowers the minimum ends the eligibility of absent stores', async (t) => {
+t.test('a recovered chain waits for the servers that answer, and for no other', async (t) => {
+  const chain = new Chain('a b', 'c d');
+  const recover = { id: 'c', lostIds: ['a', 'b'], ...anyView };
+  t.equal(chain.run({ $case: 'recoverChain', value: recover }), 'c 2');
+  t.equal(chain.join('d'), 'cd 2');
+});
+
+t.test('a lower minimum or a recovery ends the eligibility of absent stores', async (t) => {
   const commands: readonly (readonly [RegistryCommand['command'], string])[] = [
     [{ $case: 'setMinCopies', value: { count: 1, ...anyView } }, 'a 1'],
-    [{ $case: 'recoverChain', value: { id: 'c', lostIds: ['a'], ...anyView } }, 'c 1'],
+    [{ $case: 'recoverChain', value: { id: 'c', lostIds: ['a'], ...anyView } }, 'c 2'],
   ];
   for (const [command, result] of commands) {
     const chain = new Chain('a b', 'c');

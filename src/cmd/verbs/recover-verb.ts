@@ -6,8 +6,9 @@ import { repeat } from '../../base/sequences.js';
 import { say } from '../../base/terminal-text.js';
 import type { KeychainClient } from '../../client/client.js';
 import { copyLocalState } from '../../copy/backup/local-copy.js';
-import { CoordinatorService } from '../../gen/keychaindb/v1/coordinator.js';
+import { CoordinatorService, type View } from '../../gen/keychaindb/v1/coordinator.js';
 import { type RecoveryPlan, RecoveryService } from '../../gen/keychaindb/v1/recovery.js';
+import { isShort } from '../../model/view.js';
 import { SocketNetwork } from '../../net/dial/network.js';
 import { TransportError } from '../../rpc/network.js';
 import { command, type FlagsOf } from '../flags/command.js';
@@ -96,9 +97,13 @@ async function carryOut(
   const backup =
     flags.backup === false ? undefined : await saveBackup(servers.client(endpoint), kept, flags);
   await servers.begin(plan, endpoint);
-  const clusterId = await servers.recovered(plan, endpoint);
+  const view = await servers.recovered(plan, endpoint);
+  const clusterId = toHex(view.clusterId);
+  const writes = isShort(view)
+    ? `takes writes once ${view.minCopies} servers have the data (\`keychaindb wait\`)`
+    : 'takes writes';
   say(
-    `recovered: ${kept} takes writes, as cluster ${clusterId}. Watches have to list their keys again`,
+    `recovered: ${kept} ${writes}, as cluster ${clusterId}. Watches have to list their keys again`,
   );
   if (lost)
     say(
@@ -192,17 +197,17 @@ class Survivors {
     });
   }
 
-  /** Resolves with the id of the new cluster, when its chain answers. */
-  async recovered({ kept, clusterId: former }: RecoveryPlan, endpoint: string): Promise<string> {
+  /** Resolves with the view of the new cluster, when its chain answers or waits for a further copy, which can take minutes. */
+  async recovered({ kept, clusterId: former }: RecoveryPlan, endpoint: string): Promise<View> {
     const client = this.client(endpoint);
     const options = { timeoutMs: 2_000 };
     try {
       return await this.#retried(`${kept} restarts`, async () => {
-        const { clusterId } = await client.members(options);
-        if (equalBytes(clusterId, former))
+        const view = await client.members(options);
+        if (equalBytes(view.clusterId, former))
           throw new KeychainError('CHANGE_PENDING', 'it is in its former cluster');
-        await client.auth.status(options);
-        return toHex(clusterId);
+        if (!isShort(view)) await client.auth.status(options);
+        return view;
       });
     } catch (thrown) {
       const message = `${kept} was told to recover, and does not serve yet (${KeychainError.from(thrown).message}): see its log, and \`keychaindb status\``;

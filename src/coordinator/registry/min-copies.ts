@@ -1,4 +1,4 @@
-import type { EligibleStore, View } from '../../gen/keychaindb/v1/coordinator.js';
+import { type EligibleStore, MemberState, type View } from '../../gen/keychaindb/v1/coordinator.js';
 import { formerDefaultCopies, formerPlaces } from '../../migrate/min-copies.js';
 import { rulesOf } from '../../migrate/registry-rules.js';
 import { isFullMember, isShort, nodesOf, servesIn, servingOf } from '../../model/view.js';
@@ -40,6 +40,10 @@ export function targetCopies(view: View): number {
 
 /** Gives the next view its minimum and its eligible stores. Every change of the view passes through here. */
 export function withMinCopies(before: View, next: View): View {
+  if (next.lineage !== before.lineage) {
+    const answering = nodesOf(next).filter(({ state }) => state !== MemberState.OFFLINE);
+    return withRecoveredCopies(next, new Set(answering.map(({ id }) => id)));
+  }
   const count = minimumAfter(before, next);
   const view = count > 1 ? { ...withoutMinCopies(next), minCopies: count } : withoutMinCopies(next);
   if (!isShort(view)) return view;
@@ -56,16 +60,26 @@ export function mayBeReinstated(view: View): boolean {
   return eligible !== undefined && (eligible.isReinstated ?? !rulesOf(view).marksReinstatement);
 }
 
-/** For a view that goes on from one store. The minimum rises again as members join. */
-export function withoutMinCopies({ minCopies: _, eligible: __, ...view }: View): View {
+/**
+ * For the first view after a recovery, which goes on from one store. The nodes that have answered are its founders, and the minimum rises
+ * as the others return. No store of the former lineage is eligible.
+ */
+export function withRecoveredCopies(recovered: View, answering: ReadonlySet<string>): View {
+  const view = withoutMinCopies(recovered);
+  const founders = { ...view, others: view.others.filter(({ id }) => answering.has(id)) };
+  const minCopies = rulesOf(view).keepsMajority ? targetCopies(founders) : 1;
+  if (minCopies <= 1) return view;
+  return { ...view, minCopies, eligible: { stores: [], isNewChain: false, isReinstated: true } };
+}
+
+function withoutMinCopies({ minCopies: _, eligible: __, ...view }: View): View {
   return view;
 }
 
 function minimumAfter(before: View, next: View): number {
   // A new chain has no clients yet that a minimum would interrupt.
   if (before.members.length === 0) return targetCopies(next);
-  const kept = next.lineage === before.lineage ? (before.minCopies ?? 1) : 1;
-  return Math.min(targetCopies(next), Math.max(kept, servingOf(next).length));
+  return Math.min(targetCopies(next), Math.max(before.minCopies ?? 1, servingOf(next).length));
 }
 
 /** A member that was promoted in a short view has the whole log of a complete store, so it stays eligible, too. */
