@@ -24,15 +24,21 @@ const polledPaths: readonly string[] = [
 
 /** Keeps the verbs of operators for operators. Coordinators know no users, so the proxy asks a node. */
 export class Operators implements OperatorCheck {
-  readonly #proxy: Pick<ProxyHandle, 'execute' | 'state' | 'logins'>;
+  readonly #proxy: Pick<ProxyHandle, 'execute' | 'state'>;
+  readonly #isOpen: () => boolean;
   readonly #report: AuditLog;
 
-  /** @param report writes the audit log */
+  /**
+   * @param isOpen may strangers use the peer ports?
+   * @param report writes the audit log
+   */
   constructor(
-    proxy: Pick<ProxyHandle, 'execute' | 'state' | 'logins'>,
+    proxy: Pick<ProxyHandle, 'execute' | 'state'>,
+    isOpen: () => boolean,
     report: AuditLog = () => undefined,
   ) {
     this.#proxy = proxy;
+    this.#isOpen = isOpen;
     this.#report = report;
   }
 
@@ -42,7 +48,8 @@ export class Operators implements OperatorCheck {
     const caller = { verb: path, user: claimedUser(token), address: peer.address };
     try {
       if (uncertified !== undefined) await this.#permitRoot(path, token, uncertified);
-      else if (!(await this.#permitCertified(token))) caller.user = certifiedUser(token) ?? '';
+      else if (!(await this.#permitCertified(token, peer)))
+        caller.user = certifiedUser(token) ?? '';
     } catch (thrown) {
       this.#report({ ...caller, reason: KeychainError.from(thrown).reason });
       throw thrown;
@@ -67,10 +74,13 @@ export class Operators implements OperatorCheck {
     this.#decide(status);
   }
 
-  /** False: the call is permitted, though no node has checked the token. */
-  async #permitCertified(token: string | undefined): Promise<boolean> {
+  /**
+   * For a caller with an operator's certificate, or without TLS. False: the call is permitted, though no node has checked the token. If no
+   * node answers, operators need these verbs to repair the cluster. Then only those pass who could also call a peer port.
+   */
+  async #permitCertified(token: string | undefined, { hasTls }: Peer): Promise<boolean> {
     const status = await this.#ask(token);
-    if (status === undefined && !this.#proxy.logins.needsUsers) return false;
+    if (status === undefined && (hasTls || this.#isOpen())) return false;
     if (status === undefined) throw nobodyKnows();
     this.#decide(status);
     return status.enabled;
@@ -81,10 +91,7 @@ export class Operators implements OperatorCheck {
     if (refusal !== undefined) throw refusal;
   }
 
-  /**
-   * Undefined: no node answers. Operators repair such a cluster with these verbs. So a proxy that has never heard of users lets them
-   * through.
-   */
+  /** Undefined: no node answers. */
   async #ask(token: string | undefined): Promise<GetAuthResponse | undefined> {
     const { nodes, near, view } = this.#proxy.state;
     // After a start without a quorum there is no view, but the store of this server knows the users.
@@ -115,6 +122,6 @@ export class Operators implements OperatorCheck {
 
 function nobodyKnows(): KeychainError {
   const message =
-    'no node answers, so nobody can say whether you are an operator: send this to a coordinator directly';
+    "no node answers, so nobody can say whether you are an operator: start a server that has data, or use an operator's certificate";
   return new KeychainError('NOT_SERVING', message);
 }

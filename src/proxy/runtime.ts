@@ -109,7 +109,7 @@ export interface ProxyHandle {
   readonly state: ProxyState;
   /** The newest view, or undefined before the first. */
   readonly view: View | undefined;
-  readonly logins: Pick<Logins, 'needsUsers' | 'watch'>;
+  readonly logins: Pick<Logins, 'watch'>;
   /** Why clients should go to another proxy, judged by the last answers; '' if there is no reason. */
   readonly trouble: string;
   /** Too few members have served, or one has been out of reach, for longer than a failover takes. The chain is then unlikely to answer. */
@@ -371,7 +371,6 @@ class RunningProxy implements ProxyHandle {
     this.#callers.delete(token);
     caller.request = pending?.request;
     caller.attempts = pending?.history.begun ?? 0;
-    this.logins.observe(result);
     const replacement = caller.resend?.(result);
     if (replacement !== undefined) {
       void replacement.then((again) => {

@@ -194,7 +194,7 @@ function proxyOf(fake: Backend): ProxyHandle {
       return fake.trouble;
     },
     state: initialState(new Uint8Array(16)),
-    logins: { needsUsers: false, watch: (watches, start, reader) => watches.open(start, reader) },
+    logins: { watch: (watches, start, reader) => watches.open(start, reader) },
     close: () => Promise.resolve(),
   };
 }

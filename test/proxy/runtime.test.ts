@@ -352,26 +352,16 @@ t.test('a login with a key waits for its turn, as a login with a password does',
   t.equal(fake.nodes.to('a:1').sent.flatMap(({ operations }) => operations).length, 1);
 });
 
-t.test(
-  'a proxy that has heard of users takes no stranger for an operator without nodes',
-  async (t) => {
-    const fake = await startUp('a');
-    const refused = fake.proxy.execute(getOf('k'));
-    await settled();
-    const value = { reason: 'LOGIN_NEEDED', message: '', metadata: {} };
-    const result = { $case: 'error', value } as const;
-    const results = newest(fake, 'a').map(({ id }) => ({ id, result }));
-    fake.nodes.to('a:1').handler.message({ results, view: undefined });
-    await refused;
-    fake.nodes.to('a:1').close('gone');
-    await settled();
-    const path = '/keychaindb.v1.Coordinator/RecoverChain';
-    await t.rejects(
-      new Operators(fake.proxy).permit(path, undefined, { address: '', hasTls: false }),
-      /nobody can say/,
-    );
-  },
-);
+t.test('if no node answers, only an open cluster takes a stranger for an operator', async (t) => {
+  const fake = await startUp('a');
+  fake.nodes.to('a:1').close('gone');
+  await settled();
+  const path = '/keychaindb.v1.Coordinator/RecoverChain';
+  const asks = (isOpen: boolean) =>
+    new Operators(fake.proxy, () => isOpen).permit(path, undefined, { address: '', hasTls: false });
+  await t.rejects(asks(false), /nobody can say/);
+  await t.resolves(asks(true));
+});
 
 /** A proxy beside node a, which answers every call at once. */
 async function startBesideA(ratio = 0, draws: number[] = []) {

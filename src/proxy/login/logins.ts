@@ -14,7 +14,7 @@ import { certifiedUser } from '../../rpc/certified-user.js';
 import type { Edge } from '../../rpc/operations.js';
 import type { OpenWatch, ResumingWatches, WatchReader } from '../../rpc/retry/watches.js';
 import { errorResult } from '../../rpc/streams/operation-error.js';
-import { type Audit, isRefusal } from './audit.js';
+import type { Audit } from './audit.js';
 import { CertifiedUsers, type CertifiedUsersOptions, isOfNobody } from './certified-users.js';
 import { hasSecret, Secrets } from './secrets.js';
 
@@ -59,8 +59,6 @@ export interface LoginsOptions extends Pick<CertifiedUsersOptions, 'namesUsers'>
 
 /** Turns the passwords and certificates of clients into the keys and tokens that nodes accept. */
 export class Logins {
-  /** Does the cluster need users, as far as the answers of nodes have shown? */
-  needsUsers = false;
   readonly #options: LoginsOptions;
   readonly #secrets: Secrets;
   readonly #users: CertifiedUsers;
@@ -118,11 +116,6 @@ export class Logins {
     });
   }
 
-  /** Call this with the result of every routed operation. */
-  observe(result: OperationResult): void {
-    this.needsUsers = needsUsersBy(result) ?? this.needsUsers;
-  }
-
   async #withSecret(asked: Operation, edge: Edge): Promise<OperationResult> {
     const { clock, meter, enabling } = this.#options;
     const call = typeof edge === 'string' ? undefined : edge;
@@ -147,20 +140,5 @@ export class Logins {
     const resend: Resend = (result) =>
       isOfNobody(result) ? this.#users.named(user, sent, beganAt, result) : undefined;
     return route(sent, edge, resend, client);
-  }
-}
-
-/** Does the cluster need users? Undefined: this answer does not tell. */
-function needsUsersBy({ result }: OperationResult): boolean | undefined {
-  switch (result?.$case) {
-    case 'getAuth':
-      return result.value.enabled;
-    case 'getSalt':
-    case 'login':
-      return true;
-    case 'error':
-      return isRefusal(result.value.reason) || undefined;
-    default:
-      return undefined;
   }
 }

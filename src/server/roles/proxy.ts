@@ -255,7 +255,7 @@ export class ProxyRole {
       flag: '--listen',
       methods: [...methods, ...reflectionMethods(methods)],
       cluster: this.clusterId,
-      operators: new Operators(proxy, audit),
+      operators: new Operators(proxy, () => isOpen(this.#host), audit),
       http: { routes, pages, keyBytesMax: limits.keyBytesMax, audit },
     });
     combineLatest([proxy.view$, this.serverChecks$]).subscribe(([view, checks]) =>
@@ -380,6 +380,11 @@ export class ProxyRole {
     const others = processes.filter(({ address }) => address !== this.#plan.here?.address);
     return new Map(others.map(({ id, address }) => [id, address]));
   }
+}
+
+/** K1: may strangers use the peer ports? */
+function isOpen({ hasPeerTls, handshake }: Host): boolean {
+  return hasPeerTls !== true && handshake.keys?.own === undefined;
 }
 
 /** What a separate proxy tells the clients that it can't serve: its cluster may have been replaced, and nothing else would say so. */
