@@ -32,6 +32,20 @@ t.test('cores know no clock, no chance, no I/O and no RxJS', async (t) => {
   }
 });
 
+t.test("the followers of a loop's events stand in a pipelines.ts", async (t) => {
+  const follows = sources.filter(({ text }) =>
+    /\.eventsOf\(|\.events\$\s*\.(pipe|subscribe)/.test(text),
+  );
+  // The proxy's list names the pipeline of its tracing, which follows only once a request is sampled.
+  t.same(follows.map(({ file }) => file).sort(), [
+    'chain/pipelines.ts',
+    'coordinator/pipelines.ts',
+    'proxy/pipelines.ts',
+    'proxy/tracing.ts',
+    'server/pipelines.ts',
+  ]);
+});
+
 t.test('no core mentions V8 or its garbage collector', async (t) => {
   const cores = sources.filter(({ file }) => pureFolders.test(file) && !shells.test(file));
   const tuned = cores.filter(({ text }) => /\bV8\b|garbage collect|pretenur/i.test(text));

@@ -15,8 +15,6 @@ export const messageBytesMax = 24 << 20;
 /** Milliseconds: the deadline if the caller names none, and the longest that is allowed. */
 export const deadlineMsDefault = 5_000;
 export const deadlineMsMax = 60_000;
-/** Bytes of values that a node keeps in memory, unless its caller names a limit. */
-export const objectCacheBytesDefault = 64 << 20;
 /** Operations on one stream of a client that wait for their answer. A proxy refuses further ones; our client holds them back. */
 export const streamOperationsMax = 4_096;
 

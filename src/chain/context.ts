@@ -1,5 +1,6 @@
 import type { Clock } from '../base/clock.js';
 import type { ProcessUsage } from '../base/process-usage.js';
+import type { NodeSettings } from '../base/settings.js';
 import type { Timing } from '../base/timing.js';
 import type { EventLog } from '../log/event-log.js';
 import type { Records } from '../log/records.js';
@@ -14,6 +15,7 @@ import type { NodeTelemetry } from './telemetry/tracing.js';
 export interface SharedOptions {
   readonly clock: Clock;
   readonly timing: Timing;
+  readonly settings: NodeSettings;
   readonly log: EventLog;
   readonly records: Records;
   readonly usage?: ProcessUsage | undefined;

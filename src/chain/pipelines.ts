@@ -3,11 +3,13 @@
  * was applied and handed to the log. Effects are no events: they stay plain calls, in the `effects` of each part.
  */
 
-import { filter, map, type Observable, tap } from 'rxjs';
+import { filter, map, type Observable, takeUntil, tap } from 'rxjs';
 import type { Clock } from '../base/clock.js';
+import type { View } from '../gen/keychaindb/v1/coordinator.js';
 import type { Envelope } from '../gen/keychaindb/v1/log.js';
 import type { LogBlock } from '../log/event-log.js';
 import type { Events } from '../log/loop/loop.js';
+import type { OfKind } from '../log/loop/subscribers.js';
 import { everyoneIn } from '../model/view.js';
 import { isSampled } from '../rpc/streams/trace-context.js';
 import type { ChainEvent } from './protocol/events.js';
@@ -27,13 +29,54 @@ export interface Followers {
   readonly storage: Storage;
   readonly replication: Replication;
   readonly serving: Serving;
+  readonly server: ServerFollower | undefined;
+}
+
+const readinessEvents = ['Activated', 'ReplicaCaughtUp', 'ReplicaFellBehind'] as const;
+
+/** No write or read causes one of these, so each may have a line in the log. */
+const rareEvents = [
+  ...readinessEvents,
+  'ViewSeen',
+  'Removed',
+  'SuffixCut',
+  'BaseMade',
+  'LogDropped',
+  'SnapshotBegun',
+  'ReadLeaseLimitRaised',
+  'ReadLeasesDropped',
+  'PeerStopped',
+  'UpDialed',
+  'UpReconciled',
+  'UpClosed',
+  'DownReconciled',
+  'DownClosed',
+  'SpareReconciled',
+  'SpareClosed',
+  'TokenReceived',
+  'AuthorityTaken',
+  'DamageFound',
+  'DisputesChanged',
+] as const;
+
+export type RareEvent = OfKind<ChainEvent, (typeof rareEvents)[number]>;
+
+/** The server around a node. */
+export interface ServerFollower {
+  readinessChanged(event: OfKind<ChainEvent, (typeof readinessEvents)[number]>): void;
+  viewSeen(view: View, state: NodeState): void;
+  log(event: RareEvent, state: NodeState): void;
+  /** The watermark or the active view has changed. */
+  advanced(state: NodeState): void;
+  /** Emits when the server has let go of this incarnation, which may still answer for a moment. */
+  readonly released$: Observable<unknown>;
 }
 
 export function nodePipelines(
   events: NodeEvents,
   parts: Followers,
 ): readonly Observable<unknown>[] {
-  return [...ofData(events, parts), ...ofChain(events, parts), ...ofTelemetry(events, parts)];
+  return [ofData, ofChain, ofTelemetry, ofServer].flatMap((of) => of(events, parts));
 }
 
 /** The store and the watches. */
@@ -107,6 +150,21 @@ function ofTelemetry(events: NodeEvents, parts: Followers): readonly Observable<
       .pipe(tap((event) => tracing.changed(event, clock.monotonic()))),
     events.eventsOf('ViewSeen').pipe(tap((event) => tracing.changed(event, event.now))),
   ];
+}
+
+/** The health checks, the log, and the proxy of the same process, which answers writes by the watermark (R15). */
+function ofServer(
+  events: NodeEvents,
+  { state, server }: Followers,
+): readonly Observable<unknown>[] {
+  if (server === undefined) return [];
+  const pipelines: readonly Observable<unknown>[] = [
+    events.eventsOf(...readinessEvents).pipe(tap((event) => server.readinessChanged(event))),
+    events.eventsOf('ViewSeen').pipe(tap(({ view }) => server.viewSeen(view, state))),
+    events.eventsOf(...rareEvents).pipe(tap((event) => server.log(event, state))),
+    events.eventsOf('Committed', 'Activated').pipe(tap(() => server.advanced(state))),
+  ];
+  return pipelines.map((pipeline) => pipeline.pipe(takeUntil(server.released$)));
 }
 
 function noteAppend(

@@ -1,5 +1,4 @@
 import type { Observable } from 'rxjs';
-import { objectCacheBytesDefault } from '../base/limits.js';
 import type {
   FollowDown,
   FollowUp,
@@ -24,7 +23,7 @@ import type { Queue } from '../telemetry/metrics.js';
 import { ClusterClock } from './cluster-clock.js';
 import type { NodeContext, Removal } from './context.js';
 import { inspect, queuesOf } from './inspect.js';
-import { nodePipelines } from './pipelines.js';
+import { nodePipelines, type ServerFollower } from './pipelines.js';
 import { haveParted, step } from './protocol/core.js';
 import type { ChainEvent } from './protocol/events.js';
 import type { ChainEffect, ChainInput } from './protocol/inputs.js';
@@ -55,20 +54,19 @@ export interface NodeOptions extends StorageOptions, ReplicationOptions, Serving
   readonly clusterClock?: ClusterClock;
   /** Milliseconds of silence after which a client's session ends; by default an hour. */
   readonly sessionSilenceMs?: number;
-  /** Limit of the value cache, in bytes; 0: no value is kept in memory. */
-  readonly objectCacheBytes?: number;
   /** Size of a page of the index; the simulator takes small ones. */
   readonly indexPageBytes?: number;
   /** How long the log may grow, and how slowly the node shortens it. */
   readonly compaction?: Partial<CompactionOptions>;
   readonly telemetry?: NodeTelemetry;
+  readonly server?: ServerFollower;
   /** Called once; after it the process must end. */
   readonly fatal: (error: unknown) => void;
 }
 
 /** Starts a chain node on its log. Throws KeychainError CORRUPT if records of the store are missing. */
 export async function startNode(options: NodeOptions): Promise<NodeHandle> {
-  const { objectCacheBytes: cacheBytes = objectCacheBytesDefault } = options;
+  const cacheBytes = options.settings.objectCacheBytes;
   const remembered = await remember(options);
   const versions = new VersionStore(options, { cacheBytes, pageBytes: options.indexPageBytes });
   const damage = await versions.open(remembered.ledger?.watermark.index ?? 0);
@@ -148,7 +146,7 @@ export class NodeHandle {
 
   #newLoop(): Loop<ChainInput, ChainEvent, ChainEffect> {
     const { state, clock } = this.#context;
-    const { fatal } = this.#options;
+    const { fatal, server } = this.#options;
     const [storage, replication, serving] = [this.#storage, this.#replication, this.#serving];
     const { changes } = storage;
     const { writes } = serving;
@@ -172,7 +170,7 @@ export class NodeHandle {
         fatal(error);
       },
     });
-    loop.follow(nodePipelines(loop, { state, clock, storage, replication, serving }));
+    loop.follow(nodePipelines(loop, { state, clock, storage, replication, serving, server }));
     return loop;
   }
 
@@ -286,14 +284,9 @@ export class NodeHandle {
     return inspect(state, log, this.links.meter, telemetry.meter.requests, hashed, now());
   }
 
-  /** Every event, after it was applied. */
+  /** Every event, after it was applied. Only tests and the simulator subscribe: the followers are in pipelines.ts. */
   get events$(): Observable<ChainEvent> {
     return this.#loop.events$;
-  }
-
-  /** Events of other kinds cost the subscriber nothing. */
-  eventsOf(...types: readonly ChainEvent['type'][]): Observable<ChainEvent> {
-    return this.#loop.eventsOf(...types);
   }
 
   get view(): View | undefined {

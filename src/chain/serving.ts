@@ -10,7 +10,6 @@ import type {
 import type { Author } from '../gen/keychaindb/v1/log.js';
 import type { OfKind, Subscribers } from '../log/loop/subscribers.js';
 import { Tickets } from '../model/auth/tickets.js';
-import { tokenTtlMsDefault } from '../model/auth/token.js';
 import type { OperationLimits } from '../model/operations/limits.js';
 import { whyNotCertified } from '../model/operations/login.js';
 import { validateOperation, verbOf } from '../model/operations/lookup.js';
@@ -30,10 +29,6 @@ import { Watches } from './watches/watches.js';
 export interface ServingOptions extends SharedOptions {
   readonly random: Random;
   readonly limits: OperationLimits;
-  /** Milliseconds for which a token may lie unused; by default an hour. */
-  readonly tokenTtlMs?: number;
-  /** As the head, record the author of each write (A1); by default true. */
-  readonly authors?: boolean | undefined;
 }
 
 type ServingEffect = OfKind<
@@ -70,10 +65,10 @@ export class Serving {
 
   constructor(context: NodeContext, options: ServingOptions, tracing: NodeTracing) {
     const { state, clusterClock, versions } = context;
-    const { usage, tokenTtlMs = tokenTtlMsDefault } = options;
+    const { usage, settings } = options;
     this.#context = context;
     this.#options = options;
-    this.#tickets = new Tickets(() => state.ledger, clusterClock, tokenTtlMs);
+    this.#tickets = new Tickets(() => state.ledger, clusterClock, settings.authTokenTtl);
     const parts = { ...context, tickets: this.#tickets };
     this.#pending = new PendingRequests(parts, (of, result) => tracing.answered(of, result));
     this.reads = new Reads(parts, this.#pending);

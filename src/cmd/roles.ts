@@ -204,7 +204,7 @@ function raftOf(flags: CoordinatorFlags | ServerFlags): CoordinatorConfig {
 }
 
 function nodeOf(flags: Omit<NodeFlags, 'coordinators'>): NodeConfig {
-  const { dataDir, join, spare, zone, objectCacheBytes, authTokenTtl, historyAge } = flags;
+  const { dataDir, join, spare, zone, historyAge } = flags;
   const quotaBytes = flags.quotaBytes ?? flags.quotaBackendBytes ?? 0;
   const bounds = {
     bytesMax: flags.logBytesMax,
@@ -225,9 +225,7 @@ function nodeOf(flags: Omit<NodeFlags, 'coordinators'>): NodeConfig {
       intervalMs: flags.compareInterval,
       share: flags.compareShare,
     },
-    objectCacheBytes,
-    authors: flags.authors,
-    ...(authTokenTtl !== undefined && { tokenTtlMs: authTokenTtl }),
+    settings: flags,
   };
 }
 
@@ -237,8 +235,7 @@ function proxyOf(
   const { listen, cors = [], hostWhitelist = [] } = flags;
   const own = [listen, ...(flags.extraListen ?? []), ...(flags.advertiseClientUrls ?? [])];
   const pages = { origins: cors, hosts: hostWhitelist, own };
-  const progressNotifyMs = flags.watchProgressNotifyInterval;
-  return { listen, limits: limitsOf(flags), pages, progressNotifyMs, authors: flags.authors };
+  return { listen, limits: limitsOf(flags), pages, settings: flags };
 }
 
 function limitsOf(flags: FlagsOf<typeof limitFlags>): OperationLimits {

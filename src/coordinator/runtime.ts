@@ -33,6 +33,7 @@ import type { Acceptor, Channel, ChannelHandler } from '../rpc/streams/channel.j
 import { Keepalive } from '../rpc/streams/keepalive.js';
 import { pings } from '../rpc/streams/pings.js';
 import type { Prober } from '../rpc/streams/probe.js';
+import type { Logger } from '../telemetry/log.js';
 import { Clocks } from './clocks.js';
 import {
   type CoordinatorEffect,
@@ -46,6 +47,7 @@ import { factsOf } from './detector/detector.js';
 import { hasJustStarted, type Known } from './detector/state.js';
 import { nodesHeard, shownView } from './detector/status.js';
 import { Operator } from './operator.js';
+import { coordinatorPipelines } from './pipelines.js';
 import type { PrepareRecords } from './prepare-records.js';
 import type { RegistryMachine } from './registry-machine.js';
 
@@ -68,6 +70,7 @@ export interface CoordinatorOptions {
   /** Absent: the level of records stays at the floor. */
   readonly prepareRecords?: PrepareRecords;
   readonly handshake?: Pick<Handshake, 'hearsOlderPeer'>;
+  readonly log?: Logger;
   /** Called once; after it the process must end. */
   readonly fatal: (error: unknown) => void;
 }
@@ -128,6 +131,7 @@ export class CoordinatorHandle {
       effects: this.#effects(),
       fatal: options.fatal,
     });
+    this.#loop.follow(coordinatorPipelines(this.#loop, options.log));
     this.view$ = registry.state$.pipe(
       map(({ view }) => view),
       filter(({ clusterId }) => clusterId.byteLength > 0),
@@ -278,11 +282,6 @@ export class CoordinatorHandle {
     const [{ detector }, now] = [this.#state, this.#awake.monotonic()];
     const facts = factsOf(registry.state, detector, timing, now);
     return shownView(facts, hasJustStarted(detector, timing, now));
-  }
-
-  /** The decisions of this coordinator while it leads. */
-  get events$(): Observable<CoordinatorEvent> {
-    return this.#loop.events$;
   }
 
   /** The evictions that have made a recent view. */

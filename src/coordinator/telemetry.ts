@@ -19,7 +19,6 @@ import {
   describeEviction,
   stateName,
 } from '../telemetry/view-spans.js';
-import type { CoordinatorEvent } from './detector/core.js';
 import { causes } from './detector/evictions.js';
 import type { RegistryMachine } from './registry-machine.js';
 import type { CoordinatorHandle } from './runtime.js';
@@ -100,19 +99,7 @@ export function traceCoordinator(options: CoordinatorTracingOptions): Cancel {
     }
   });
   following.add(elections);
-  following.add(coordinator.events$.subscribe((event) => logDecision(event, log)));
   return () => following.unsubscribe();
-}
-
-/** A proposal may come to nothing, so only the view that it makes is logged by default. */
-function logDecision(event: CoordinatorEvent, log: Logger): void {
-  const { id: member } = event;
-  if (event.type === 'MemberHeldBack') {
-    log.info({ member, obstacle: event.kind }, `${member} waits: ${event.why}`);
-    return;
-  }
-  const { change, cause, evidence } = event;
-  log.debug({ member, cause }, `proposes to ${change} ${member}: ${evidence}`);
 }
 
 /** The evictions since the start, by cause. Those that a coordinator applies again from its own log do not count. */

@@ -1,11 +1,9 @@
 import {
   distinctUntilChanged,
-  EMPTY,
   filter,
   type Observable,
   ReplaySubject,
   type Subscription,
-  tap,
 } from 'rxjs';
 import { noBytes, toHex } from '../base/bytes.js';
 import { type Cancel, type Clock, waitAtMost } from '../base/clock.js';
@@ -13,6 +11,7 @@ import { KeychainError, reasonStatus } from '../base/errors.js';
 import type { ProcessUsage } from '../base/process-usage.js';
 import type { Random } from '../base/random.js';
 import { RenewingMap } from '../base/renewing-map.js';
+import type { ProxySettings } from '../base/settings.js';
 import type { Timing } from '../base/timing.js';
 import type { View } from '../gen/keychaindb/v1/coordinator.js';
 import type {
@@ -46,6 +45,7 @@ import { allViews$, type ViewSources } from './coordinator-views.js';
 import { FairQueue } from './fair-queue.js';
 import { type Enabling, Logins, type Resend } from './login/logins.js';
 import type { NodeLinkOptions } from './node-link.js';
+import { proxyPipelines } from './pipelines.js';
 import { runAsRead } from './read-only-txn.js';
 import { RecentAnswers } from './recent-answers.js';
 import { RoutedLink, throughRelays } from './relay.js';
@@ -84,8 +84,7 @@ export interface ProxyOptions {
   /** By default it does. */
   readonly certificateNamesUser?: boolean;
   readonly enabling?: Enabling | undefined;
-  /** Tell the head who has sent each write (A2); by default true. */
-  readonly authors?: boolean | undefined;
+  readonly settings: ProxySettings;
   readonly telemetry?: ProxyTelemetry;
   fatal(error: unknown): void;
   /** Tells an operator of a problem. */
@@ -184,10 +183,8 @@ class RunningProxy implements ProxyHandle {
       effects: this.#effects(),
       fatal: options.fatal,
     });
-    this.#loop.follow([
-      this.#tracing?.pipeline(this.#loop) ?? EMPTY,
-      this.#loop.eventsOf('ViewSeen').pipe(tap(({ view }) => this.#viewSeen(view))),
-    ]);
+    const viewSeen = (view: View): void => this.#viewSeen(view);
+    this.#loop.follow(proxyPipelines(this.#loop, { tracing: this.#tracing, viewSeen }));
     this.view$ = this.#views.pipe(distinctUntilChanged((a, b) => a.epoch === b.epoch));
     this.#watch = allViews$(options.views, options)
       .pipe(
@@ -321,7 +318,7 @@ class RunningProxy implements ProxyHandle {
       this.#nextToken += 1;
       this.#callers.set(token, caller);
       const timeoutMs = callerWaits(asked);
-      const isNamed = this.#options.authors !== false && !isRead(asked.operation);
+      const isNamed = this.#options.settings.authors && !isRead(asked.operation);
       const sender = isNamed && client !== undefined ? senderAt(client) : undefined;
       this.#loop.give({ type: 'OperationReceived', token, operation, sender, timeoutMs, now });
       this.#tickSoon();

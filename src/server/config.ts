@@ -1,4 +1,5 @@
 import type { BehaviorSubject } from 'rxjs';
+import type { ProxySettings } from '../base/settings.js';
 import type { Timing } from '../base/timing.js';
 import type { NodeOptions } from '../chain/runtime.js';
 import type { ArchiveConfig } from '../copy/archive/archiver.js';
@@ -76,9 +77,7 @@ export interface NodeConfig
     | 'limits'
     | 'compaction'
     | 'compare'
-    | 'objectCacheBytes'
-    | 'tokenTtlMs'
-    | 'authors'
+    | 'settings'
     | 'sessionSilenceMs'
     | 'indexPageBytes'
   > {
@@ -94,10 +93,7 @@ export interface ProxyConfig {
   readonly listen: string;
   readonly limits: OperationLimits;
   readonly pages: PageRules;
-  /** Milliseconds between two notices of progress to a quiet watch of etcd. */
-  readonly progressNotifyMs?: number | undefined;
-  /** Tell the head who has sent each write; by default true. */
-  readonly authors?: boolean | undefined;
+  readonly settings: ProxySettings;
   /** The URLs that etcd's member list names for this server. */
   readonly clientUrls?: readonly string[] | undefined;
   /** Set for a worker: the node of its server, which runs in another process. */

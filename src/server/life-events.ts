@@ -1,4 +1,3 @@
-import type { Observable } from 'rxjs';
 import { noBytes } from '../base/bytes.js';
 import type { WipeCause } from '../chain/protocol/inputs.js';
 import { ServerLife, type Stranger } from '../gen/keychaindb/v1/coordinator.js';
@@ -105,13 +104,11 @@ const lines: { [Type in keyof LifeEvents]?: (event: EventOf<Type>, id: string) =
 };
 
 /** Each line names its event in the field `event`. */
-export function logLife(life$: Observable<LifeEvent>, id: string, log: Logger): void {
-  life$.subscribe((event) => {
-    const line = lines[event.type]?.(event as never, id);
-    if (line === undefined) return;
-    const [level, text, fields] = line;
-    log[level]({ event: event.type, ...fields }, text);
-  });
+export function logLifeEvent(event: LifeEvent, id: string, log: Logger): void {
+  const line = lines[event.type]?.(event as never, id);
+  if (line === undefined) return;
+  const [level, text, fields] = line;
+  log[level]({ event: event.type, ...fields }, text);
 }
 
 export const uneventfulLife: ServerLife = ServerLife.decode(noBytes);

@@ -1,4 +1,3 @@
-import { filter } from 'rxjs';
 import { Loop } from '../log/loop/loop.js';
 import type { OfKind, Subscribers } from '../log/loop/subscribers.js';
 import type { Host } from './host.js';
@@ -12,13 +11,14 @@ import {
   startOfLife,
 } from './life.js';
 import type { LifeEvent } from './life-events.js';
+import { type LifeFollowers, lifePipelines } from './pipelines.js';
 
 /** One function for each job. It resolves with the next input, if there is one. Its rejection ends the life. */
 export type Jobs = {
   readonly [Type in Job['type']]: (job: OfKind<Job, Type>) => Promise<LifeInput | undefined>;
 };
 
-/** The shell of life.ts: runs its jobs and timers, and emits its events on `life$`. */
+/** The shell of life.ts: runs its jobs and timers. pipelines.ts has the followers of its events. */
 export class Life {
   /** Rejects with the error of a job. */
   readonly ended: Promise<'stopped' | 'restart'>;
@@ -27,7 +27,8 @@ export class Life {
   #resolve: (how: 'stopped' | 'restart') => void = () => undefined;
   #reject: (error: unknown) => void = () => undefined;
 
-  constructor(isServer: boolean, jobs: Jobs, { clock, random, life$, fatal }: Host) {
+  constructor(isServer: boolean, jobs: Jobs, host: Host, followers: LifeFollowers) {
+    const { clock, random, fatal } = host;
     this.#state = startOfLife(isServer);
     this.ended = new Promise((resolve, reject) => {
       [this.#resolve, this.#reject] = [resolve, reject];
@@ -54,10 +55,7 @@ export class Life {
       } satisfies Subscribers<LifeEffect>,
       fatal,
     });
-    this.#loop.events$.subscribe((event) => life$.next(event));
-    life$
-      .pipe(filter(({ type }) => type === 'Halted'))
-      .subscribe(() => this.give({ type: 'Halted' }));
+    this.#loop.follow(lifePipelines(this.#loop, host, followers));
   }
 
   /** A poll ends with its phase. Otherwise one from before a removal would run beside the poll of the removed server. */

@@ -2,6 +2,7 @@ import t from 'tap';
 import { toHex } from '../../src/base/bytes.js';
 import { systemClock } from '../../src/base/clock.js';
 import { systemRandom } from '../../src/base/random.js';
+import { nodeDefaults } from '../../src/base/settings.js';
 import { emptyLedger } from '../../src/chain/ledger/fold.js';
 import type { ChainInput } from '../../src/chain/protocol/inputs.js';
 import { crowdedSilenceMs } from '../../src/chain/protocol/limits.js';
@@ -74,7 +75,7 @@ async function requestsOfB(
   };
   const pending = new PendingRequests(parts, () => undefined);
   const reads: Reads = new Reads(parts, pending);
-  const writes = new Writes(parts, pending, { random: systemRandom });
+  const writes = new Writes(parts, pending, { random: systemRandom, settings: nodeDefaults });
   /** Takes operations that came together. Returns the reasons of their answers. */
   const askAt = (now: number, ...operations: readonly Operation[]): string[] => {
     const answers: string[] = [];

@@ -1,6 +1,8 @@
+import { NEVER } from 'rxjs';
 import t from 'tap';
 import { KeychainError } from '../../src/base/errors.js';
 import { systemRandom } from '../../src/base/random.js';
+import { nodeDefaults } from '../../src/base/settings.js';
 import { type NodeOptions, startNode } from '../../src/chain/runtime.js';
 import { unstoredEntriesMax } from '../../src/chain/store/node-log.js';
 import { watermarkKey } from '../../src/chain/store/node-store.js';
@@ -81,6 +83,7 @@ async function startB({ engine, hang, free } = hangingDisk(), options: Partial<N
     log,
     records,
     join: false,
+    settings: nodeDefaults,
     peers,
     probes: new FakeDialer(),
     links: new FakeDialer<FollowUp, FollowDown>(),
@@ -417,7 +420,7 @@ t.test('only a small value that is in memory is read at once', async (t) => {
   await node.execute(putOf('k', 'v'.repeat(cheapBytesMax + 1), 60_000));
   t.equal(now(), 'later');
   await node.close();
-  const uncached = await loneB({ objectCacheBytes: 0 });
+  const uncached = await loneB({ settings: { ...nodeDefaults, objectCacheBytes: 0 } });
   t.equal(uncached.now(), 'later');
   await uncached.node.close();
 });
@@ -425,8 +428,31 @@ t.test('only a small value that is in memory is read at once', async (t) => {
 t.test('no read is answered in the middle of a step', async (t) => {
   const { node, now } = await loneB();
   const said: string[] = [];
-  node.eventsOf('Committed').subscribe(() => said.push(now()));
+  node.events$.subscribe(({ type }) => type === 'Committed' && said.push(now()));
   await node.execute(putOf('k', 'newer', 60_000));
   t.same([...said, now()], ['later', 'get 4']);
   await node.close();
 });
+
+t.test(
+  "an error in the server's follower of a commit ends the node before it acknowledges",
+  async (t) => {
+    const error = new Error('a follower is broken');
+    const failed = Promise.withResolvers();
+    let isBroken = false;
+    const advanced = () => {
+      if (isBroken) throw error;
+    };
+    const nothing = () => undefined;
+    const server = { advanced, log: nothing, readinessChanged: nothing, viewSeen: nothing };
+    const { node } = await loneB({
+      server: { ...server, released$: NEVER },
+      fatal: failed.resolve,
+    });
+    isBroken = true;
+    const answer = node.execute(putOf('k', 'newer', 60_000));
+    t.equal(await failed.promise, error);
+    await node.close();
+    t.match(await answer, { result: { $case: 'error' } });
+  },
+);

@@ -3,6 +3,7 @@ import t, { type Test } from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { systemRandom } from '../../src/base/random.js';
+import { nodeDefaults } from '../../src/base/settings.js';
 import { comparePaceDefault } from '../../src/chain/protocol/divergence/comparison.js';
 import {
   partOfKeys,
@@ -70,7 +71,7 @@ class Alone {
         peers: new FakeDialer(),
         probes: new FakeDialer(),
         links: new FakeDialer(),
-        objectCacheBytes: 0,
+        settings: { ...nodeDefaults, objectCacheBytes: 0 },
       },
       timing: { ...timing, electionMs: 300 },
       log: this.log,

@@ -2,6 +2,7 @@ import t from 'tap';
 import type { StatusReport } from '../../src/api/status/report.js';
 import { pause, systemClock } from '../../src/base/clock.js';
 import { keyBytesMaxDefault, valueBytesMaxDefault } from '../../src/base/limits.js';
+import { nodeDefaults } from '../../src/base/settings.js';
 import { timingDefault } from '../../src/base/timing.js';
 import type { NodeFlags } from '../../src/cmd/flags/role-flags.js';
 import { MemberState } from '../../src/gen/keychaindb/v1/coordinator.js';
@@ -19,6 +20,7 @@ async function startNode(id: string, protocol: { major: number; minor: number })
   const { dataDir } = node;
   const flags: NodeFlags = {
     ...timingDefault,
+    ...nodeDefaults,
     ...{ id, dataDir, listen: '127.0.0.1:0', http: '127.0.0.1:0', join: true },
     coordinators: coordinators.map(({ grpc }) => grpc),
     ...{ keyBytesMax: keyBytesMaxDefault, valueBytesMax: valueBytesMaxDefault },

@@ -10,6 +10,7 @@ import { addressOf } from '../../src/base/address.js';
 import { noBytes } from '../../src/base/bytes.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { memoryBounds } from '../../src/base/memory-bounds.js';
+import { nodeDefaults, proxyDefaults } from '../../src/base/settings.js';
 import { timingDefault } from '../../src/base/timing.js';
 import { realHost } from '../../src/cmd/host/host.js';
 import { KVService as EtcdKV } from '../../src/gen/etcdserverpb/kv.js';
@@ -113,8 +114,8 @@ const server = await startServer(
       snapshotEntries: 1_000,
       keptEntries: 100,
     },
-    node: { dataDir, join: true, limits },
-    proxy: { listen: '127.0.0.1:0', limits, pages: noPages },
+    node: { dataDir, join: true, limits, settings: nodeDefaults },
+    proxy: { listen: '127.0.0.1:0', limits, pages: noPages, settings: proxyDefaults },
   },
   {
     ...host,

@@ -1,6 +1,7 @@
 import { of } from 'rxjs';
 import t from 'tap';
 import { Operators } from '../../src/api/operators.js';
+import { proxyDefaults } from '../../src/base/settings.js';
 import { timingDefault } from '../../src/base/timing.js';
 import type { View, WatchViewsRequest } from '../../src/gen/keychaindb/v1/coordinator.js';
 import type { Operation, SessionRequest, SessionResponse } from '../../src/gen/keychaindb/v1/kv.js';
@@ -26,6 +27,7 @@ function startFake(options: Partial<ProxyOptions> = {}) {
     clock,
     random: { float: () => 0.5, bytes: (count) => new Uint8Array(count).fill(9) },
     timing: timingDefault,
+    settings: proxyDefaults,
     views: { addresses$: of(['c1:1', 'c2:1']), dialer: views },
     nodes,
     limits: { keyBytesMax: 16, valueBytesMax: 64 },

@@ -1,5 +1,6 @@
 import t from 'tap';
 import { noBytes } from '../../src/base/bytes.js';
+import { nodeDefaults } from '../../src/base/settings.js';
 import { commitThrough, cutSuffix, stageBlock } from '../../src/chain/ledger/fold.js';
 import type { Ledger } from '../../src/chain/ledger/ledger.js';
 import type { ChainInput } from '../../src/chain/protocol/inputs.js';
@@ -18,7 +19,6 @@ import { ChainRecord, type Envelope } from '../../src/gen/keychaindb/v1/log.js';
 import { encodeBlock, payloadChecksum } from '../../src/log/block.js';
 import { openLog } from '../../src/log/open-log.js';
 import { Tickets } from '../../src/model/auth/tickets.js';
-import { tokenTtlMsDefault } from '../../src/model/auth/token.js';
 import type { KeyValue } from '../../src/model/operations/key-value.js';
 import { deletion, put } from '../../src/model/operations/put.js';
 import { type LogRecord, revisionAfter } from '../../src/model/operations/records.js';
@@ -63,7 +63,7 @@ export async function openNode(usage?: { heldBytes(): number; limitBytes: number
   const changes = new CommitChanges(records, history);
   const toCore = (input: ChainInput): void =>
     input.type === 'DamageFound' ? void t.fail(input.what) : give();
-  const tickets = new Tickets(() => state.ledger, clock, tokenTtlMsDefault);
+  const tickets = new Tickets(() => state.ledger, clock, nodeDefaults.authTokenTtl);
   const watches = new Watches({ state, log, history, clock, tickets, usage, give: toCore });
   const { ledger } = state;
   const objects = new Map<string, KeyValue>();

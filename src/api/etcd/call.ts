@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import { noBytes } from '../../base/bytes.js';
 import type { Cancel, Clock } from '../../base/clock.js';
+import type { ProxySettings } from '../../base/settings.js';
 import type { ResponseHeader } from '../../gen/etcdserverpb/header.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { OperationResult } from '../../gen/keychaindb/v1/kv.js';
@@ -43,6 +44,7 @@ export function translation<Request, Response extends object>(
 export interface EtcdContext {
   readonly handler: Executor & { readonly isStalled?: boolean };
   readonly limits: OperationLimits;
+  readonly settings: ProxySettings;
   /** The name of this process. */
   readonly name: string;
   readonly memberId: string;

@@ -41,15 +41,14 @@ export interface EtcdOptions {
   readonly metrics: Metrics;
   /** '' if this server has its copy and its vote, and at a separate proxy. */
   readonly whyUnready: () => string;
-  readonly progressNotifyMs?: number | undefined;
 }
 
 /** The methods of etcd's API that have a translation. gRPC and HTTP serve the same ones. */
 export function etcdMethods(context: EtcdContext, options: EtcdOptions): readonly Method[] {
-  const { cluster, watches, save, metrics, progressNotifyMs } = options;
+  const { cluster, watches, save, metrics } = options;
   // Each request of a stream has a deadline of its own.
   const begin = (token?: string): EtcdCall => new EtcdCall(context, token);
-  const { clock } = context;
+  const { clock, settings } = context;
   const leader = new LeaderCheck(clock, begin);
   const led =
     <Response, Request>(accept: Acceptor<Response, Request>) =>
@@ -75,7 +74,7 @@ export function etcdMethods(context: EtcdContext, options: EtcdOptions): readonl
       { ...WatchService.watch, responsePieces: watchResponsePieces },
       (call, channel) => {
         const previousValues = previousValuesFor(context, call, channel.token);
-        const accept = acceptWatches({ watches, clock, begin, progressNotifyMs, previousValues });
+        const accept = acceptWatches({ watches, clock, begin, settings, previousValues });
         return led(accept)(call, channel);
       },
     ),

@@ -1,5 +1,6 @@
 import { type Cancel, type Clock, every } from '../../base/clock.js';
 import { isUnanswered } from '../../base/errors.js';
+import type { ProxySettings } from '../../base/settings.js';
 import {
   WatchCreateRequest_FilterType as Filter,
   type WatchCreateRequest,
@@ -22,14 +23,11 @@ import { answerOf, Watcher } from './watcher.js';
 /** The id in answers that are for no watch, or for all of them. */
 const noWatch = '-1';
 const firstKey = Uint8Array.of(0);
-/** The interval that kubeadm gives etcd. */
-const progressNotifyMsDefault = 5_000;
 
 export interface WatchStreamOptions {
   readonly watches: ClientWatches;
   readonly clock: Clock;
-  /** Milliseconds between two notifications of progress, for quiet watches that ask for them. */
-  readonly progressNotifyMs?: number | undefined;
+  readonly settings: ProxySettings;
   /** Begins a call for a question of the stream. */
   begin(token: string | undefined): EtcdCall;
   /** Absent: the transport can't send a message in parts. */
@@ -173,9 +171,11 @@ class WatchStream implements ChannelHandler<WatchRequest> {
     });
     this.#open.set(id, watcher);
     if (!request.progressNotify) return;
-    const { clock, progressNotifyMs = progressNotifyMsDefault } = this.#options;
+    const { clock, settings } = this.#options;
     this.#notified.add(watcher);
-    this.#stopNotifying ??= every(clock, progressNotifyMs, () => this.#notifier.resume());
+    this.#stopNotifying ??= every(clock, settings.watchProgressNotifyInterval, () =>
+      this.#notifier.resume(),
+    );
   }
 
   /** Notifications that find the stream full go out when there is room. */

@@ -12,8 +12,8 @@ import type { FindingsEvent } from './divergence/findings.js';
 type Reconciled = { link: number; dial: number; from: Name; after: EntryId };
 
 /**
- * Facts about a node, in the past tense. The state changes only through events, except for requests that wait for an answer. The
- * first four are in the log and replayable; the others are lost when the process ends.
+ * Facts about a node, in the past tense. The state changes only through events, except for requests that wait for an answer.
+ * `../store/node-log.ts` says which of them are stored, and `../pipelines.ts` who follows them.
  */
 export type ChainEvent = ComparisonEvent | FindingsEvent | NodeEvent;
 

@@ -1,6 +1,7 @@
 import { noBytes, toMapKey } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
+import type { NodeSettings } from '../../base/settings.js';
 import type { Author, RequestId } from '../../gen/keychaindb/v1/log.js';
 import { callerOf } from '../../model/auth/claim.js';
 import { contentsOf, isCostly, needsOf, operationOf } from '../../model/operations/lookup.js';
@@ -58,12 +59,12 @@ export class Writes {
   constructor(
     parts: RequestParts,
     pending: PendingRequests,
-    { random, authors = true }: { readonly random: Random; readonly authors?: boolean | undefined },
+    { random, settings }: { readonly random: Random; readonly settings: NodeSettings },
   ) {
     this.#parts = parts;
     this.#pending = pending;
     this.#minted = new MintedIds(random);
-    this.#authors = authors ? new Authors() : undefined;
+    this.#authors = settings.authors ? new Authors() : undefined;
   }
 
   /** Bytes of writes that wait for the disk. */

@@ -4,7 +4,7 @@ import {
   valueBytesCeiling,
   valueBytesMaxDefault,
 } from '../../base/limits.js';
-import { memoryBounds } from '../../base/memory-bounds.js';
+import { nodeSettings, proxySettings } from '../../base/settings.js';
 import type { Timing } from '../../base/timing.js';
 import { slowMemberMsDefault, timingDefault } from '../../base/timing.js';
 import { comparePaceDefault } from '../../chain/protocol/divergence/comparison.js';
@@ -25,7 +25,6 @@ import {
   hostPort,
   hostPorts,
   initialCluster,
-  isBareNumber,
   list,
   part,
   processId,
@@ -34,9 +33,10 @@ import {
   wholeNumber,
   zoneName,
 } from './parsers.js';
+import { settingFlags } from './setting-flags.js';
 import { tlsFlags } from './tls-flags.js';
 
-/* The flags of the commands that run roles. roles.ts turns them into a configuration. */
+/* The flags of the commands that run roles. roles.ts turns them into a configuration. A plain setting of a node or a proxy is a row of base/settings.ts. */
 
 const ms = wholeMilliseconds(5, 60_000);
 
@@ -105,14 +105,7 @@ export const limitFlags = {
   },
 } as const;
 
-export const cacheFlags = {
-  '--object-cache-bytes <bytes>': {
-    help: 'Limit the value cache to this size; 0 turns it off. Above a quarter of the limit, only cache misses make it grow.',
-    parse: size(0, 16 * 2 ** 30),
-    default: Math.floor(memoryBounds.valueCache.all),
-    defaultText: 'a quarter of the memory, at most 2GiB',
-  },
-} as const;
+export const cacheFlags = settingFlags({ objectCacheBytes: nodeSettings.objectCacheBytes });
 
 /** How far a node's log may grow. */
 export const compactionFlags = {
@@ -172,28 +165,6 @@ const spareFlags = {
   '--zone <name>': {
     help: 'Name the failure domain of this process. The members of a zone are adjacent in the chain, and a spare from a zone that the chain lacks enters first.',
     parse: zoneName,
-  },
-} as const;
-
-const tokenTtl = durationTo(365 * 86_400_000, '365d');
-
-const tokenFlags = {
-  '--auth-token-ttl <duration>': {
-    help: 'Expire a login token that is unused for this long. A bare number means seconds, as in etcd. The default is 1h.',
-    parse: (text: string): number => tokenTtl(isBareNumber(text) ? `${text}s` : text),
-  },
-} as const;
-
-const authorFlags = {
-  '--authors': {
-    help: 'Record the user, address and certificate name of each write in the log. This is on by default: --authors=false on all servers records none.',
-  },
-} as const;
-
-const watchFlags = {
-  '--watch-progress-notify-interval <duration>': {
-    help: 'Notify an idle etcd watch that has progress_notify at this interval. The default is 5s.',
-    parse: durationTo(86_400_000, '24h', 100),
   },
 } as const;
 
@@ -355,14 +326,12 @@ export const serverFlags = {
       help: "Show these URLs in etcd's member list. The default follows from --listen.",
       parse: clientUrls,
     },
-    ...tokenFlags,
-    ...authorFlags,
-    ...watchFlags,
     ...pageFlags,
     ...workersFlags,
   }),
   ...under('Limits', limitFlags),
-  ...under('Storage', { ...compactionFlags, ...cacheFlags, ...compareFlags, ...raftFlags }),
+  ...under('Storage', { ...compactionFlags, ...compareFlags, ...raftFlags }),
+  ...settingFlags({ ...nodeSettings, ...proxySettings }, { hasHeadings: true }),
   ...under('Timeouts', timingFlags()),
   ...under('Logs and traces', telemetryFlags),
 } as const;
@@ -398,9 +367,7 @@ export const nodeFlags = {
   ...timingFlags(),
   ...compareFlags,
   ...limitFlags,
-  ...cacheFlags,
-  ...tokenFlags,
-  ...authorFlags,
+  ...settingFlags(nodeSettings),
   ...compactionFlags,
   ...archiveFlags,
   ...telemetryFlags,
@@ -414,8 +381,7 @@ export const proxyFlags = {
   ...pageFlags,
   ...workersFlags,
   ...coordinatorsFlags,
-  ...watchFlags,
-  ...authorFlags,
+  ...settingFlags(proxySettings),
   ...timingFlags(),
   ...limitFlags,
   ...telemetryFlags,

@@ -3,8 +3,6 @@ import { KeychainError } from '../../base/errors.js';
 import type { User } from '../../gen/keychaindb/v1/auth.js';
 import type { Users } from './users.js';
 
-/** Milliseconds for which a token may lie unused. */
-export const tokenTtlMsDefault = 3_600_000;
 /** Characters of the longest token. */
 export const tokenLengthMax = 1_024;
 

@@ -99,10 +99,6 @@ export class CoordinatorRole {
     this.#host = host;
 
     const raise = (records: number): Promise<void> => folder.raiseFormat(formatOfRecords(records));
-    const askOther = askToPrepare(network, clock);
-    // A machine may not reach its own address from inside.
-    const prepareRecords: PrepareRecords = (address, records, timeoutMs) =>
-      address === own.address ? raise(records) : askOther(address, records, timeoutMs);
     const coordinator = new CoordinatorHandle({
       raft,
       registry,
@@ -115,8 +111,9 @@ export class CoordinatorRole {
       foundedRecords: own.founders.size > 0 ? folder.founding?.records : undefined,
       founders: foundersOf(config, own.founders),
       recordLevel,
-      prepareRecords,
+      prepareRecords: preparing(own.address, raise, host),
       handshake,
+      log: telemetry.log,
     });
     this.coordinator = coordinator;
     host.observer?.coordinatorStarted(raft, coordinator);
@@ -189,6 +186,17 @@ export class CoordinatorRole {
     await raft.close();
     await this.#voter.log.close();
   }
+}
+
+/** A machine may not reach its own address from inside, so it prepares its own store by a call. */
+function preparing(
+  own: string,
+  raise: (records: number) => Promise<void>,
+  { network, clock }: Host,
+): PrepareRecords {
+  const askOther = askToPrepare(network, clock);
+  return (address, records, timeoutMs) =>
+    address === own ? raise(records) : askOther(address, records, timeoutMs);
 }
 
 /** @param pledged the founders in the store of this server; none if it was restored, or has joined */

@@ -1,4 +1,4 @@
-import { BehaviorSubject } from 'rxjs';
+import { BehaviorSubject, type Observable, Subject, Subscription } from 'rxjs';
 import { replacementReportedMs } from '../../api/status/life-problems.js';
 import { equalBytes, toHex } from '../../base/bytes.js';
 import { pause } from '../../base/clock.js';
@@ -8,8 +8,7 @@ import { version } from '../../base/version.js';
 import { ClusterClock } from '../../chain/cluster-clock.js';
 import { describeNode } from '../../chain/inspect.js';
 import { nodeMetrics } from '../../chain/metrics.js';
-import { describeDispute } from '../../chain/protocol/divergence/findings.js';
-import type { ChainEvent } from '../../chain/protocol/events.js';
+import type { ServerFollower } from '../../chain/pipelines.js';
 import type { NodeState } from '../../chain/protocol/state.js';
 import { positionOf } from '../../chain/protocol/turn.js';
 import type { NodeHandle, NodeOptions, Removal } from '../../chain/runtime.js';
@@ -17,7 +16,6 @@ import { startNode } from '../../chain/runtime.js';
 import { nodeMethods } from '../../chain/service.js';
 import { faultOfDamage } from '../../chain/store/open-store.js';
 import { NodeMeter } from '../../chain/telemetry/meter.js';
-import { placeIn } from '../../chain/telemetry/tracing.js';
 import { Archiver } from '../../copy/archive/archiver.js';
 import { ChainService } from '../../gen/keychaindb/v1/chain.js';
 import {
@@ -34,7 +32,7 @@ import type { Store } from '../../log/open-log.js';
 import { everyoneIn, isFullMember, memberOf, processIn, servesIn } from '../../model/view.js';
 import type { Method } from '../../rpc/method.js';
 import type { Span } from '../../telemetry/span.js';
-import { describeEviction, describeRole } from '../../telemetry/view-spans.js';
+import { describeEviction } from '../../telemetry/view-spans.js';
 import type { NodeConfig, ServerConfig } from '../config.js';
 import { type Host, verbsOf } from '../host.js';
 import type { KeyExchange } from '../key-exchange.js';
@@ -43,6 +41,7 @@ import { type AcceptsCluster, keepAddresses, keepKey, ownCoordinators } from '..
 import type { StoreKeeper } from '../stores/keeper.js';
 import { NodeStore } from '../stores/node-store.js';
 import type { UpkeepStep } from '../stores/policy.js';
+import { logNodeEvent } from './node-log-lines.js';
 
 /** Milliseconds that a stopping node may take to leave the chain; then it ends anyway. */
 const leaveMs = 2_000;
@@ -258,7 +257,9 @@ export class NodeRole {
     const [nonce, process] = [this.#host.random.bytes(8), this.#firstIncarnation];
     const identity = { id, storeId, nonce, address, incarnation, process, zone };
     const started = await this.#host.observer?.nodeStarts(opened);
-    const handle = await startNode(this.#optionsOf(identity, opened)).catch((error: unknown) => {
+    const released$ = new Subject<void>();
+    const options = { ...this.#optionsOf(identity, opened), server: this.#follower(released$) };
+    const handle = await startNode(options).catch((error: unknown) => {
       if (!isDamage(error)) throw error;
       return KeychainError.from(error);
     });
@@ -267,21 +268,10 @@ export class NodeRole {
     this.#hasSyncedCommits = false;
     started?.(handle);
     this.#archiver.follow(handle, opened);
-    const { state } = handle;
-    const following = handle
-      .eventsOf(...followedEvents)
-      .subscribe((event) => this.#follow(event, state.self));
+    const following = new Subscription(() => released$.next());
     following.add(keepAddresses(folder, this.#host));
     following.add(keepKey(folder, this.#host));
-    this.#closeIfNeeded(state);
-    following.add(
-      handle.eventsOf('Committed', 'Activated').subscribe(() => {
-        this.#closeIfNeeded(state);
-        this.watermark$.next(
-          this.isServing ? positionOf(state, state.ledger.watermark) : undefined,
-        );
-      }),
-    );
+    this.#closeIfNeeded(handle.state);
     const removal = await Promise.race([handle.removed, this.#left]);
     this.serving$.next(false);
     this.watermark$.next(undefined);
@@ -382,30 +372,25 @@ export class NodeRole {
   }
 
   /** Logs the changes of the chain, and adapts the directory and the health of the node to them. */
-  #follow(event: ChainEvent, self: NodeState['self']): void {
-    const { log } = this.#host.telemetry;
-    if (event.type === 'Activated' || event.type.startsWith('Replica')) {
-      this.serving$.next(this.isReady);
-    }
-    if (event.type === 'ReplicaCaughtUp' || (event.type === 'Activated' && this.isServing))
-      void this.#syncCommits();
-    // A full member stops following when it joins.
-    if (event.type === 'ReplicaFellBehind' && this.#current && isSpare(this.#current.state))
-      log.warn('this replica is behind: members answer its reads');
-    if (event.type === 'Activated') {
-      const { epoch, position, role } = placeIn(event.view, self);
-      log.info({ epoch, position, role }, `epoch ${epoch}: this node ${describeRole(role)}`);
-    }
-    if (event.type === 'ViewSeen') this.#viewSeen(event.view, self);
-    if (event.type === 'DamageFound') {
-      const { what, outlier } = event.damage;
-      log.error({ outlier }, outlier === '' ? `damaged: ${what}` : what);
-    }
-    if (event.type === 'DisputesChanged' && event.isNews) {
-      const disputes = event.disputes.map(describeDispute);
-      log.warn(disputes.join('; ') || 'this store no longer differs from another');
-    }
-    if (rareEvents.has(event.type) && log.isLevelEnabled('debug')) log.debug({ event }, event.type);
+  #follower(released$: Observable<void>): ServerFollower {
+    return {
+      released$,
+      readinessChanged: ({ type }) => {
+        this.serving$.next(this.isReady);
+        if (type === 'ReplicaCaughtUp' || (type === 'Activated' && this.isServing))
+          void this.#syncCommits();
+        // A full member stops following when it joins.
+        if (type === 'ReplicaFellBehind' && this.#current && isSpare(this.#current.state))
+          this.#host.telemetry.log.warn('this replica is behind: members answer its reads');
+      },
+      viewSeen: (view, { self }) => this.#viewSeen(view, self),
+      log: (event, state) => logNodeEvent(event, state, this.#host.telemetry.log),
+      advanced: (state) => {
+        this.#closeIfNeeded(state);
+        const { watermark } = state.ledger;
+        this.watermark$.next(this.isServing ? positionOf(state, watermark) : undefined);
+      },
+    };
   }
 
   /** Commits are stored with a delay. After a kill in that time, a node that has just caught up would refuse local reads. */
@@ -466,37 +451,6 @@ export class NodeRole {
 function isSpare({ seen, self }: NodeState): boolean {
   return seen !== undefined && everyoneIn(seen).some(({ id, spare }) => id === self.id && spare);
 }
-
-/** Events of changes of the chain, not of requests: only these are shown by `--log-level debug`. */
-const rareEvents: ReadonlySet<ChainEvent['type']> = new Set([
-  'ViewSeen',
-  'Removed',
-  'SuffixCut',
-  'BaseMade',
-  'LogDropped',
-  'SnapshotBegun',
-  'ReadLeaseLimitRaised',
-  'ReadLeasesDropped',
-  'PeerStopped',
-  'UpDialed',
-  'UpReconciled',
-  'UpClosed',
-  'DownReconciled',
-  'DownClosed',
-  'SpareReconciled',
-  'SpareClosed',
-  'ReplicaCaughtUp',
-  'TokenReceived',
-  'AuthorityTaken',
-]);
-
-const followedEvents: readonly ChainEvent['type'][] = [
-  ...rareEvents,
-  'Activated',
-  'ReplicaFellBehind',
-  'DamageFound',
-  'DisputesChanged',
-];
 
 /** Milliseconds for which the size of a store is not read again: that takes a system call for each file. */
 const storeSizeMs = 5_000;

@@ -25,6 +25,7 @@ import { storedStatus } from '../../api/status/stored.js';
 import { noBytes } from '../../base/bytes.js';
 import { every } from '../../base/clock.js';
 import { deadlineMsMax } from '../../base/limits.js';
+import type { ProxySettings } from '../../base/settings.js';
 import type { Timing } from '../../base/timing.js';
 import { version } from '../../base/version.js';
 import { consoleRoutes } from '../../console/routes.js';
@@ -125,7 +126,7 @@ export class ProxyRole {
     this.#host = host;
     this.#near = near;
     const nearReady$ = here?.node.serving$ ?? plan.nearReady$;
-    this.#clients = clientMeter(host, plan.authors);
+    this.#clients = clientMeter(host, plan.settings);
     this.cluster = verbsOf(coordinators, host);
     this.#peers = new TelemetryPeers(network, () => this.#processes());
 
@@ -163,7 +164,7 @@ export class ProxyRole {
       nearWatermark$: here?.node.watermark$,
       strangers$: here === undefined ? strangersOf(host) : undefined,
       limits: plan.limits,
-      authors: plan.authors,
+      settings: plan.settings,
       certificateNamesUser: certificateNamesUser(host.clientAuth),
       enabling: closing(host, near !== undefined, () => this.proxy.view),
       telemetry,
@@ -276,7 +277,7 @@ export class ProxyRole {
     readonly directory: ServerDirectory;
   } {
     const { proxy, watches } = this;
-    const { here, limits, progressNotifyMs } = this.#plan;
+    const { here, limits, settings } = this.#plan;
     const { clock, network, telemetry } = this.#host;
     const node = this.#near;
     const describe: Describe = async ({ id, address }) =>
@@ -305,6 +306,7 @@ export class ProxyRole {
       handler: proxy,
       clock,
       limits,
+      settings,
       view: () => proxy.view,
     };
     failedProposals(telemetry.metrics, this.#meter);
@@ -322,7 +324,6 @@ export class ProxyRole {
         save,
         whyUnready,
         metrics: telemetry.metrics,
-        progressNotifyMs,
       }),
       routes: [
         ...httpRoutes(clock, limits),
@@ -408,7 +409,7 @@ function calmer(timing: Timing): Timing {
 
 function clientMeter(
   { clock, telemetry: { load, slowMs, log } }: Host,
-  authors = true,
+  { authors }: ProxySettings,
 ): ClientMeter {
   return new ClientMeter({
     load,

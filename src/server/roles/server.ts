@@ -7,7 +7,6 @@ import {
   type Observable,
   of,
   Subscription,
-  scan,
 } from 'rxjs';
 import { serverMetrics } from '../../api/etcd/metrics.js';
 import { defaultClientUrl } from '../../api/etcd/servers.js';
@@ -47,7 +46,7 @@ import type { ProxyConfig, ServerConfig } from '../config.js';
 import { type Host, hostOfRole, type ProcessHost } from '../host.js';
 import { KeyExchange } from '../key-exchange.js';
 import { type Job, type LifeInput, type Restart, tickMs } from '../life.js';
-import { evolveLife, lifeMetrics, logLife, uneventfulLife } from '../life-events.js';
+import { lifeMetrics, uneventfulLife } from '../life-events.js';
 import { type Jobs, Life } from '../life-loop.js';
 import { clusterIn, type StoredCluster } from '../stored-cluster.js';
 import { StoreKeeper } from '../stores/keeper.js';
@@ -86,8 +85,7 @@ export async function startServer(
   const peer = { address: '', hasTls: false };
   const account = new Account(memory, () => undefined);
   const network = new LocalNetwork(given.network, clock, { peer, account });
-  const { handshake, life$, telemetry } = given;
-  logLife(life$, config.id, telemetry.log);
+  const { handshake, life$ } = given;
   handshake.cluster.whenMet((peer, isNew) => {
     if (isNew) life$.next({ type: 'ForeignClusterMet', peer, ownClusterId: handshake.cluster.hex });
   });
@@ -143,8 +141,8 @@ class Server {
     this.#network = network;
     this.#bootstrap = new Bootstrap(own);
     this.#clientAddress = own.config.proxy?.listen ?? '';
-    own.host.life$.pipe(scan(evolveLife, uneventfulLife)).subscribe(this.#life$);
-    this.#life = new Life(own.isServer, this.#jobs(this.#bootstrap), own.host);
+    const followers = { id: own.config.id, report$: this.#life$ };
+    this.#life = new Life(own.isServer, this.#jobs(this.#bootstrap), own.host, followers);
   }
 
   start(): Promise<RunningServer> {

@@ -3,6 +3,7 @@ import type { EtcdCall } from '../../../src/api/etcd/call.js';
 import { acceptWatches } from '../../../src/api/etcd/watch-stream.js';
 import { noBytes } from '../../../src/base/bytes.js';
 import { KeychainError } from '../../../src/base/errors.js';
+import { proxyDefaults } from '../../../src/base/settings.js';
 import type { WatchRequest, WatchResponse } from '../../../src/gen/etcdserverpb/watch.js';
 import type { KeyChange, WatchStart } from '../../../src/gen/keychaindb/v1/kv.js';
 import type { WatchReader } from '../../../src/rpc/retry/watches.js';
@@ -50,6 +51,7 @@ class Stream {
     const accept = acceptWatches({
       watches,
       clock: this.clock,
+      settings: proxyDefaults,
       begin: (token) => this.begin(token),
     });
     this.#handler = accept(this.channel);

@@ -1,6 +1,7 @@
 import { KeychainError } from '../../../src/base/errors.js';
+import { nodeDefaults, type ProxySettings } from '../../../src/base/settings.js';
 import { logBoundsDefault } from '../../../src/chain/protocol/limits.js';
-import { tokenOf, tokenTtlMsDefault } from '../../../src/model/auth/token.js';
+import { tokenOf } from '../../../src/model/auth/token.js';
 import { check } from '../base/check.js';
 import { SeededRandom } from '../base/seeded-random.js';
 import { SimClient } from './client.js';
@@ -40,7 +41,11 @@ type Seen = EtcdClientOptions['seen'];
 export async function watchUnderFaults(seed: number): Promise<Seen> {
   const plan = seed % 2 === 0 ? withSpares(planOf(seed, faultsMs)) : planOf(seed, faultsMs);
   const habits = { watches: 6, reconnects: true, replays: true, progressNotify: true };
-  const run = await Run.begin(seed, plan, { ...habits, progressNotifyMs: 200, keptRevisions: 60 });
+  const run = await Run.begin(seed, plan, {
+    ...habits,
+    proxySettings: { watchProgressNotifyInterval: 200 },
+    keptRevisions: 60,
+  });
   const { cluster } = run;
   const { schedule, ghost } = cluster;
   const weather = new Weather(cluster);
@@ -71,7 +76,7 @@ export async function watchForLong(seed: number): Promise<Seen> {
   const run = await Run.begin(seed, calm, { ...habits, keptRevisions: 0 });
   await run.pass(1_000);
   const { revision } = run.cluster.ghost;
-  for (const { process } of run.cluster.places) process?.jumpWall(2 * tokenTtlMsDefault);
+  for (const { process } of run.cluster.places) process?.jumpWall(2 * nodeDefaults.authTokenTtl);
   await run.pass(4_000);
   for (const { process } of run.cluster.of('node')) {
     process?.pause();
@@ -104,7 +109,7 @@ export const watchScenarios = [watchForLong, watchPromptly, watchUnderFaults];
 
 interface RunOptions extends Habits {
   /** Absent: the default of the product. */
-  readonly progressNotifyMs?: number;
+  readonly proxySettings?: Partial<ProxySettings>;
   /** Compactions keep up to this many revisions. Absent: nobody compacts. */
   readonly keptRevisions?: number;
 }
@@ -128,7 +133,7 @@ class Run {
     const random = new SeededRandom(seed);
     const cluster = new SimCluster({
       ...shape,
-      progressNotifyMs: options.progressNotifyMs,
+      proxySettings: options.proxySettings,
       random: random.fork(),
     });
     cluster.startAll();

@@ -1,3 +1,4 @@
+import { nodeDefaults, type ProxySettings, proxyDefaults } from '../../../src/base/settings.js';
 import type { Timing } from '../../../src/base/timing.js';
 import {
   type ComparePace,
@@ -48,8 +49,7 @@ export interface ClusterOptions {
   /** The machines begin with the previous release. Drawn by chance if absent. */
   readonly isMixed?: boolean;
   readonly archive?: SimArchive | undefined;
-  /** Milliseconds between two notices of progress to a watch of etcd; absent: the default of the product. */
-  readonly progressNotifyMs?: number | undefined;
+  readonly proxySettings?: Partial<ProxySettings> | undefined;
   readonly random: SeededRandom;
   /** Drawn by chance if absent. */
   readonly timing?: Timing;
@@ -121,7 +121,6 @@ export class Flags {
     const cluster = this.#cluster;
     const { random } = process;
     const { id, address, flags, isSpare, zone } = machine;
-    const { progressNotifyMs } = this.#options;
     const placement = machine.isServer ? placementOf(this.#listFlags(machine, process)) : undefined;
     const origin = placement
       ? { cluster: placement.cluster }
@@ -136,7 +135,7 @@ export class Flags {
         zone,
         limits: limitsOf(this.#options),
         // Some nodes keep nothing in memory, some the newest two or three objects, some all.
-        objectCacheBytes: random.pick([0, 1_200, 1 << 20]),
+        settings: { ...nodeDefaults, objectCacheBytes: random.pick([0, 1_200, 1 << 20]) },
         indexPageBytes: random.pick([48, 256, 4_096]),
         compaction: this.#compaction,
         compare: this.#compare,
@@ -146,7 +145,7 @@ export class Flags {
         listen: clientAddressOf(id),
         limits: limitsOf(this.#options),
         pages: noPages,
-        progressNotifyMs,
+        settings: { ...proxyDefaults, ...this.#options.proxySettings },
       },
     };
     const own = { id, timing: cluster.timing, recordLevel: cluster.programs.levelOf(id) };

@@ -1,3 +1,4 @@
+import { nodeDefaults, proxyDefaults } from '../../../src/base/settings.js';
 import { noPages } from '../../../src/net/http/web-pages.js';
 import type { ServerConfig } from '../../../src/server/config.js';
 import type { RoleObserver } from '../../../src/server/host.js';
@@ -134,8 +135,8 @@ class OtherCluster {
         dataDir: id,
         cluster: { servers: new Map([[id, address]]), mayFound: true, isPrivate: true },
       },
-      node: { dataDir: id, join: true, limits },
-      proxy: { listen: `${this.name}:2`, limits, pages: noPages },
+      node: { dataDir: id, join: true, limits, settings: nodeDefaults },
+      proxy: { listen: `${this.name}:2`, limits, pages: noPages, settings: proxyDefaults },
     };
   }
 }
