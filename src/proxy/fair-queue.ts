@@ -33,6 +33,7 @@ const unqueued: ReadonlySet<Verb> = new Set([
   'getSalt',
   'getAuth',
   'changeAuth',
+  'changeQuota',
   'changeStandby',
   'replay',
   'compact',

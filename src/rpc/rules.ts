@@ -179,6 +179,9 @@ const rules: ReadonlyMap<string, Rule> = new Map([
   rule(KVService.getSalt, forData),
   rule(KVService.getAuth, forData),
   rule(KVService.changeAuth, forData),
+  rule(KVService.usage, forData),
+  rule(KVService.changeQuota, forData),
+  rule(KVService.listQuotas, forData),
   rule(KVService.replay, forData),
   rule(KVService.changeStandby, forData),
 ]);

@@ -23,6 +23,7 @@ const meanings: Readonly<Record<Reason, string>> = {
   ROLE_NOT_FOUND: 'The role does not exist, or the user does not have it.',
   PERMISSION_NOT_FOUND:
     'The role has no permission for exactly these keys. `role ls` shows the ranges.',
+  QUOTA_NOT_FOUND: 'No quota has exactly this prefix. `quota ls` shows all.',
   NO_CHAIN: 'The chain has no member yet. Start the servers, and run `wait`.',
   MEMBER_EXISTS: 'The id belongs to a member already. Choose another id, or remove that member.',
   LEASE_EXISTS: 'The lease id is in use.',
@@ -60,6 +61,8 @@ const meanings: Readonly<Record<Reason, string>> = {
   OVERLOADED: 'A queue is full. Nothing was applied: back off and retry.',
   DISK_FULL:
     'A disk is nearly full, or the data has reached `--quota-bytes`: the write was not applied. [Free some space](../disk-space.md#full-disks).',
+  QUOTA_EXCEEDED:
+    'The write would take a prefix beyond its [quota](../quotas.md), and was not applied. Delete keys there, or raise the quota.',
   COPIES_DIFFER:
     'The members differ in data that the request needs, until an operator runs `chain choose`. Nothing was applied.',
   STANDBY:

@@ -41,8 +41,9 @@ export function objectFields(object: TxnObject): string {
 export function rangeJson(response: RangeResponse): string {
   const { entries, revision, count, page, revisionAtTime, served } = response;
   const found = revisionAtTime === undefined ? '' : `,"revisionAtTime":"${revisionAtTime}"`;
+  const bytes = response.bytes === undefined ? '' : `,"bytes":"${response.bytes}"`;
   const all = entries.map(sizedEntryJson).join();
-  return `{"entries":[${all}],"revision":"${revision}","count":"${count}","page":"${toBase64(page)}"${timeField(response)}${found},"served":${servedJson(served)}}`;
+  return `{"entries":[${all}],"revision":"${revision}","count":"${count}"${bytes},"page":"${toBase64(page)}"${timeField(response)}${found},"served":${servedJson(served)}}`;
 }
 
 function sizedEntryJson(entry: RangeEntry): string {

@@ -192,6 +192,7 @@ export const Range = answer(
     entries: listOf(Entry),
     revision: long,
     count: long,
+    bytes: optional(long),
     page,
     time,
     revisionAtTime: optional(long),

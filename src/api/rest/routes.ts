@@ -8,6 +8,7 @@ import { clusterRoutes } from './cluster-routes.js';
 import { keyRoutes } from './key-routes.js';
 import { leaseRoutes } from './lease-routes.js';
 import { openapi } from './openapi.js';
+import { quotaRoutes } from './quota-routes.js';
 import { type ApiRoute, type Description, type RouteContext, route } from './route.js';
 import { watchRoutes } from './watch-routes.js';
 
@@ -30,6 +31,7 @@ export const routes: readonly ApiRoute[] = [
   ...watchRoutes,
   ...leaseRoutes,
   ...authRoutes,
+  ...quotaRoutes,
   ...clusterRoutes,
   ...healthRoutes.map((each) => ({
     ...each,

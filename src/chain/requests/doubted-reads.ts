@@ -1,6 +1,11 @@
 import { toMapKey } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
-import { type KeyRange, namesOf, rangeOfName } from '../../model/operations/key-range.js';
+import {
+  type KeyRange,
+  keysWithPrefix,
+  namesOf,
+  rangeOfName,
+} from '../../model/operations/key-range.js';
 import type { StateView } from '../../model/operations/state-read.js';
 import { partOfKeys, reportingKeys, whyInDoubt } from '../protocol/divergence/doubts.js';
 import type { StatePart } from '../protocol/divergence/findings.js';
@@ -38,6 +43,8 @@ export function refusingDoubts(state: NodeState, view: StateView, isLocal = fals
   return {
     ...view,
     count: (range) => view.count(checked(range)),
+    measure: (range) => view.measure(checked(range)),
+    folders: async (prefix, visit) => view.folders(checked(keysWithPrefix(prefix)).from, visit),
     page: async (range, options) => view.page(checked(range), options),
     encodedPage: async (range, options, total) => view.encodedPage(checked(range), options, total),
     versions: async (key, range, options) => {

@@ -1,5 +1,6 @@
 import { keyAfter } from '../../base/key-order.js';
 import { type KeyRange, namesOf } from '../../model/operations/key-range.js';
+import { fieldBytes, varintBytes } from '../../model/operations/record-bytes.js';
 import {
   type EncodedPage,
   type EncodedPageOptions,
@@ -196,17 +197,6 @@ function writeLease(target: Uint8Array, offset: number, version: Figures): void 
   for (let place = 0; place < 4; place += 1)
     target[offset + 1 + place] = (lower >>> (7 * place)) | 0x80;
   writeVarint(target, offset + 5, upper);
-}
-
-/** Of a field with a length, and this many bytes of content. */
-function fieldBytes(length: number): number {
-  return 1 + varintBytes(length) + length;
-}
-
-function varintBytes(value: number): number {
-  let bytes = 1;
-  for (let bound = 0x80; value >= bound; bound *= 0x80) bytes += 1;
-  return bytes;
 }
 
 /** Returns the offset after the number. */

@@ -47,6 +47,8 @@ export class Page implements Tally {
   memoryBytes = 0;
   /** No key of the tally was created or deleted after this revision. */
   countedAt = 0;
+  /** No key of the tally was written after this revision. */
+  writtenAt = 0;
   /** The first entry is an older version of the last key of the page before. */
   continues = false;
   /** Of the last entry. */

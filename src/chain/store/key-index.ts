@@ -1,6 +1,7 @@
 import { assert } from '../../base/assert.js';
 import type { Version } from '../../gen/keychaindb/v1/log.js';
 import type { NameRange } from '../../model/operations/key-range.js';
+import type { Size } from '../../model/operations/key-state.js';
 import { tombstone } from '../ledger/fold.js';
 import { Cursor, entryBytesMax, Page, type Tally, tally, type Visited } from './index-page.js';
 import { fillMax, PageList, Run } from './page-list.js';
@@ -120,6 +121,7 @@ export class KeyIndex {
     }
     if (version.exists !== (previous?.exists ?? false))
       page.countedAt = Math.max(page.countedAt, version.revision);
+    page.writtenAt = Math.max(page.writtenAt, version.revision);
     tally(page, version, 1);
     tally(this.live, version, 1);
     page.versions += 1;
@@ -157,6 +159,7 @@ export class KeyIndex {
       const page = this.#pages.at(place);
       if (page.keys === 0) continue;
       page.countedAt = revision;
+      page.writtenAt = revision;
       if (place > span.first && place < span.last) {
         this.versions += page.keys;
         addTally(this.live, page, -1);
@@ -209,21 +212,33 @@ export class KeyIndex {
 
   /** Looks at single keys only in the first and the last page, and in pages that gained or lost a key after the revision. */
   count(range: NameRange, revision: number): number {
+    return this.#sum(range, revision, false).keys;
+  }
+
+  /** As `count`, with the bytes. It also looks into the pages in which a key was overwritten after the revision. */
+  measure(range: NameRange, revision: number): Size {
+    return this.#sum(range, revision, true);
+  }
+
+  #sum(range: NameRange, revision: number, needsBytes: boolean): Size {
     const span = this.#spanOf(range);
     const { first, last } = span;
     const cursor = new Cursor();
-    let count = 0;
-    const visit = (): boolean => {
-      count += 1;
+    const sum = { keys: 0, bytes: 0 };
+    const visit = ({ version }: Visited): boolean => {
+      sum.keys += 1;
+      sum.bytes += version.bytes;
       return true;
     };
     for (let place = first; place <= last; place += 1) {
-      const { keys, countedAt } = this.#pages.at(place);
+      const { keys, bytes, countedAt, writtenAt } = this.#pages.at(place);
       const isWhole = keys === 0 || (place > first && place < last);
-      if (isWhole && countedAt <= revision) count += keys;
-      else this.#visit(cursor, this.#enter(cursor, span, place), revision, visit);
+      if (isWhole && (needsBytes && keys > 0 ? writtenAt : countedAt) <= revision) {
+        sum.keys += keys;
+        sum.bytes += bytes;
+      } else this.#visit(cursor, this.#enter(cursor, span, place), revision, visit);
     }
-    return count;
+    return sum;
   }
 
   /**

@@ -226,6 +226,7 @@ export class PageList {
       cursor.takeKey();
     }
     page.countedAt = Math.min(run.countedAt, newestRevision);
+    page.writtenAt = newestRevision;
     page.endsWith(cursor.name, version);
     return end;
   }

@@ -1,17 +1,19 @@
 import { noBytes, toMapKey } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { type KeyRange, type NameRange, namesOf } from '../../model/operations/key-range.js';
-import type { Detail, Entry, StoredKeys } from '../../model/operations/key-state.js';
+import type { Detail, Entry, Size, StoredKeys } from '../../model/operations/key-state.js';
 import type { KeyValue } from '../../model/operations/key-value.js';
 import type {
   EncodedPage,
   EncodedPageOptions,
+  FolderSize,
   KeyVersion,
   Page,
   PageOptions,
   StateKeys,
 } from '../../model/operations/state-read.js';
 import { encodedPage, type ListedState } from './encoded-page.js';
+import { foldersFrom, keysInStepMax } from './folder-sizes.js';
 import type { Figures } from './version-figures.js';
 import { keyOf, type Located, type Purpose, type VersionStore } from './version-store.js';
 
@@ -25,6 +27,8 @@ export class StoredState implements StateKeys {
   readonly revision: number;
   readonly #store: VersionStore;
   readonly #pause: ListedState['pause'];
+  /** Keys that `folders` has visited since the last pause, for any prefix. */
+  #visited = 0;
 
   /** @param pause between the turns in which a long list is measured */
   constructor(
@@ -39,6 +43,24 @@ export class StoredState implements StateKeys {
 
   count(range: KeyRange): number {
     return this.#store.index.count(namesOf(range), this.revision);
+  }
+
+  measure(range: KeyRange): Size {
+    return this.#store.index.measure(namesOf(range), this.revision);
+  }
+
+  async folders(prefix: Uint8Array, visit: (folder: FolderSize) => void): Promise<void> {
+    const name = toMapKey(prefix);
+    for (let from: string | undefined = name; from !== undefined;) {
+      if (this.#visited >= keysInStepMax) {
+        this.#visited = 0;
+        await this.#pause();
+      }
+      const step = foldersFrom(this.#store.index, { prefix: name, from }, this.revision);
+      for (const folder of step.folders) visit(folder);
+      from = step.next;
+      this.#visited += step.visited;
+    }
   }
 
   async page(
@@ -142,8 +164,16 @@ export class DecisionState implements StoredKeys {
     return this.#store.index.find(name, this.#revision())?.valueBytes ?? 0;
   }
 
+  recordBytes(name: string): number | undefined {
+    return this.#store.index.find(name, this.#revision())?.bytes;
+  }
+
   count(range: NameRange): number {
     return this.#store.index.count(range, this.#revision());
+  }
+
+  measure(range: NameRange): Size {
+    return this.#store.index.measure(range, this.#revision());
   }
 
   entries(range: NameRange, limit: number, reverse: boolean, detail?: Detail): readonly Entry[] {

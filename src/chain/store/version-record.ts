@@ -9,6 +9,7 @@ import { encodeSealed, sealPieces, valueIn } from '../../log/engine/record.js';
 import type { VersionRecord } from '../../log/stored-block.js';
 import { type NameRange, namesOf } from '../../model/operations/key-range.js';
 import type { KeyValue } from '../../model/operations/key-value.js';
+import { leaseBytes } from '../../model/operations/record-bytes.js';
 import { deletedRangesOf } from '../../model/operations/records.js';
 import { decodeEntry } from '../ledger/fold.js';
 import type { StagedEntry, StagedVersion } from '../ledger/ledger.js';
@@ -66,8 +67,7 @@ export function decodeRangeDeletion(record: Uint8Array, index: number): NameRang
 
 /** The offset at which the value ends. Only the lease follows it: a tag, and a varint. */
 export function valueEndOf(recordBytes: number, lease: string | undefined): number {
-  if (lease === undefined) return recordBytes;
-  return recordBytes - 1 - Math.ceil(BigInt(lease).toString(2).length / 7);
+  return recordBytes - leaseBytes(lease);
 }
 
 /** From this length on, a value is not copied from its block into its record. */

@@ -223,7 +223,7 @@ function restoredUsers(
 
 /** Tokens of the old cluster don't count in the new one. */
 function* userRecords(users: AuthState, random: Random): Iterable<SnapshotRecord> {
-  if (users.users.length === 0 && users.roles.length === 0 && !users.standby) return;
+  if (users.users.length + users.roles.length === 0 && !users.standby && !users.quotas) return;
   const tokenKey = users.enabled ? random.bytes(tokenKeyBytes) : users.tokenKey;
   yield { key: usersKey, value: AuthState.encode({ ...users, tokenKey }).finish() };
 }

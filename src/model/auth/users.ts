@@ -3,6 +3,7 @@ import { KeychainError } from '../../base/errors.js';
 import {
   type AuthState,
   type EarlierChanges,
+  type Quotas,
   type Role,
   type Standby,
   StandbyMode,
@@ -25,6 +26,8 @@ export interface Users {
   /** Absent: the cluster has never been a standby. */
   readonly standby?: Standby;
   readonly earlierChanges?: EarlierChanges;
+  /** Absent: there is none. They are stored with the users, and take effect as these do (Q2). */
+  readonly quotas?: Quotas;
 }
 
 export function modeOf({ standby }: Pick<AuthState, 'standby'>): StandbyMode {
@@ -58,7 +61,18 @@ export function afterChange(before: Users, change: AuthChanged): Users {
     users.set(user.name, { ...user, roles: user.roles.filter((role) => !isGone(role)) });
   }
   const { enabled, tokenKey, revision, standby = before.standby } = change;
-  return { ...before, revision, enabled, tokenKey, users, roles, ...(standby && { standby }) };
+  const { quotas: formerQuotas, ...others } = before;
+  const { quotas = formerQuotas } = change;
+  return {
+    ...others,
+    revision,
+    enabled,
+    tokenKey,
+    users,
+    roles,
+    ...(standby && { standby }),
+    ...(quotas !== undefined && quotas.quotas.length > 0 && { quotas }),
+  };
 }
 
 /** As they stand in a store: equal users have equal records. */
@@ -70,6 +84,7 @@ export function toState({
   roles,
   standby,
   earlierChanges,
+  quotas,
 }: Users): AuthState {
   return {
     revision,
@@ -79,6 +94,7 @@ export function toState({
     roles: sorted(roles),
     ...(standby && { standby }),
     ...(earlierChanges && { earlierChanges }),
+    ...(quotas && { quotas }),
   };
 }
 
@@ -90,6 +106,7 @@ export function fromState({
   roles,
   standby,
   earlierChanges,
+  quotas,
 }: AuthState): Users {
   return {
     revision,
@@ -99,6 +116,7 @@ export function fromState({
     roles: byName(roles),
     ...(standby && { standby }),
     ...(earlierChanges && { earlierChanges }),
+    ...(quotas && { quotas }),
   };
 }
 

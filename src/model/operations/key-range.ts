@@ -10,8 +10,12 @@ export interface KeyRange {
 
 /** The range that a request names. */
 export function keyRangeOf({ from, to, prefix }: Keys): KeyRange {
-  if (prefix.byteLength > 0) return { from: prefix, to: endOf(prefix) };
+  if (prefix.byteLength > 0) return keysWithPrefix(prefix);
   return { from, to: to.byteLength === 0 ? undefined : to };
+}
+
+export function keysWithPrefix(prefix: Uint8Array): KeyRange {
+  return { from: prefix, to: endOf(prefix) };
 }
 
 /** For a permission, which reaches a node as a range only. Throws BAD_REQUEST. */
@@ -46,8 +50,7 @@ export function rangeOfName(name: string): NameRange {
 }
 
 export function rangeOfPrefix(prefix: string): NameRange {
-  const from = fromMapKey(prefix);
-  return namesOf({ from, to: endOf(from) });
+  return namesOf(keysWithPrefix(fromMapKey(prefix)));
 }
 
 export function isIn({ from, to }: NameRange, name: string): boolean {
@@ -56,6 +59,13 @@ export function isIn({ from, to }: NameRange, name: string): boolean {
 
 export function overlaps(a: NameRange, b: NameRange): boolean {
   return isIn(a, b.from) ? isIn(b, b.from) : isIn(b, a.from) && isIn(a, a.from);
+}
+
+/** Undefined: the ranges have no key in common. */
+export function intersectionOf(a: NameRange, b: NameRange): NameRange | undefined {
+  if (!overlaps(a, b)) return undefined;
+  const endsFirst = b.to === undefined || (a.to !== undefined && a.to < b.to);
+  return { from: isIn(b, a.from) ? a.from : b.from, to: endsFirst ? a.to : b.to };
 }
 
 /** The parts of a range that lie in none of the others, in order. */

@@ -26,9 +26,18 @@ export interface KeyState {
   ): readonly Entry[];
 }
 
+/** Live keys, and the bytes of their records (Q1). */
+export interface Size {
+  readonly keys: number;
+  readonly bytes: number;
+}
+
 /** The committed keys of a node. A value that only the disk has reads as empty: the caller must then discard its decision. */
 export interface StoredKeys extends KeyState {
   readonly lacksValues: boolean;
+  /** Undefined: there is no such key. Like `measure`, it needs no value. */
+  recordBytes(name: string): number | undefined;
+  measure(range: NameRange): Size;
 }
 
 /** The new state of single keys; undefined: the key was deleted. */

@@ -5,6 +5,7 @@ import { KVService, Operation, type OperationResult } from '../../gen/keychaindb
 import type { RequestId } from '../../gen/keychaindb/v1/log.js';
 import type { Needs } from '../auth/need.js';
 import { changeAuth } from './change-auth.js';
+import { changeQuota } from './change-quota.js';
 import { compact } from './compact.js';
 import { get, getRevision } from './get.js';
 import { getAuth } from './get-auth.js';
@@ -23,6 +24,7 @@ import {
   validateRequestId,
   validateValueSize,
 } from './limits.js';
+import { listQuotas } from './list-quotas.js';
 import { getSalt, login } from './login.js';
 import type {
   Answer,
@@ -41,6 +43,7 @@ import { range } from './range.js';
 import { fingerprintOfWrites } from './records.js';
 import { changeStandby, replay } from './standby.js';
 import { readTxn, txn } from './txn.js';
+import { usage } from './usage.js';
 
 /** Every operation. */
 const operations: {
@@ -64,6 +67,9 @@ const operations: {
   getAuth,
   getSalt,
   login,
+  usage,
+  changeQuota,
+  listQuotas,
   replay,
   changeStandby,
 };
@@ -155,6 +161,21 @@ export function isLocalRead(asked: Asked | undefined): boolean {
 /** Can only the head answer? */
 export function isForHead(asked: Asked): boolean {
   return !isRead(asked) || operationOf(asked).isForHead === true;
+}
+
+/** The refusal of an operation that needs a higher level of records than a view has. */
+export function whyTooNew(
+  asked: Asked,
+  view: { readonly records: number },
+): KeychainError | undefined {
+  const { recordLevel = 0 } = operationOf(asked);
+  return view.records < recordLevel ? needsUpgrade() : undefined;
+}
+
+export function needsUpgrade(): KeychainError {
+  const message =
+    'a server of the cluster runs an older release, which lacks this operation: upgrade all servers, or remove those that are gone; `keychaindb status` shows their versions. Nothing was applied';
+  return new KeychainError('VERSION_UNKNOWN', message);
 }
 
 /** The id of a write; undefined for a read, and for a write that has none yet. */

@@ -78,7 +78,8 @@ async function pageAt(
   const limit = Math.min(request.limit === 0 ? limitDefault : request.limit, limitMax);
   const options = { limit, bytesMax: pageBytesMax, reverse, keysOnly };
   const { revision } = state;
-  const count = request.count ? state.count(keys) : 0;
+  const size = request.count && request.sizes === true ? state.measure(keys) : undefined;
+  const count = size?.keys ?? (request.count ? state.count(keys) : 0);
   const tokenFor = (next: Uint8Array | undefined): Uint8Array => {
     const page = next && { revision, next, cluster: clusterOf(state), count: 0 };
     return page === undefined ? noBytes : PageToken.encode(page).finish();
@@ -87,7 +88,7 @@ async function pageAt(
     const { found, next } = await state.page(keys, options);
     const withSize = request.hold === true || request.sizes === true;
     const entries = found.map(([key, object]) => entryOf(key, object, withSize));
-    return { entries, revision, count, page: tokenFor(next) };
+    return { entries, revision, count, page: tokenFor(next), ...(size && { bytes: size.bytes }) };
   }
   const page = await state.encodedPage(keys, { ...options, bounds }, encodedLimit);
   const encoded = {

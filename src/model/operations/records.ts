@@ -2,6 +2,7 @@ import { assert } from '../../base/assert.js';
 import { toHex, toMapKey } from '../../base/bytes.js';
 import { crc32 } from '../../base/crc32.js';
 import { type Encoder, encoded } from '../../base/message-writer.js';
+import type { Quota } from '../../gen/keychaindb/v1/auth.js';
 import {
   type ChainRecord,
   Compacted,
@@ -85,7 +86,8 @@ const kinds: {
   },
   authChanged: {
     type: 'auth-changed',
-    details: ({ enabled, users, removedUsers, roles, removedRoles, standby }) => ({
+    details: ({ enabled, users, removedUsers, roles, removedRoles, standby, quotas }) => ({
+      ...(quotas && { quotas: quotas.quotas.map(quotaText) }),
       ...(standby && { standbyMode: standby.mode, standbyTerm: standby.term }),
       enabled,
       users: users.map(({ name }) => name),
@@ -117,9 +119,16 @@ export function deletedRangesOf(record: LogRecord): readonly DeletedRange[] {
 }
 
 function rangeText({ from, to, keys }: DeletedRange): string {
-  const text = (key: Uint8Array): string =>
-    toMapKey(key).replace(/[^!-[\]-~]/g, (byte) => `\\x${toHex(Buffer.from(byte, 'latin1'))}`);
-  return `${keys} keys in [${text(from)} ${text(to)})`;
+  return `${keys} keys in [${asciiOf(from)} ${asciiOf(to)})`;
+}
+
+function quotaText({ prefix, each, maxKeys, maxBytes }: Quota): string {
+  const limits = [maxKeys && `${maxKeys} keys`, maxBytes && `${maxBytes} bytes`].filter(Boolean);
+  return `${limits.join(' and ')} ${each ? 'for each folder in' : 'in'} ${asciiOf(prefix)}`;
+}
+
+function asciiOf(key: Uint8Array): string {
+  return toMapKey(key).replace(/[^!-[\]-~]/g, (byte) => `\\x${toHex(Buffer.from(byte, 'latin1'))}`);
 }
 
 function changesData(record: LogRecord): boolean {

@@ -30,8 +30,15 @@ import {
 /** Does a standby take this write? A bump would end the equality of revisions. */
 export function standbyTakes({ $case, value }: AskedWrite): boolean {
   if ($case === 'compact') return value.leap !== true;
-  return $case === 'replay' || $case === 'changeStandby' || $case === 'changeAuth';
+  return writesOfStandby.has($case);
 }
+
+const writesOfStandby: ReadonlySet<Verb> = new Set([
+  'replay',
+  'changeStandby',
+  'changeAuth',
+  'changeQuota',
+]);
 
 /** The reads whose answer would be stale at a standby. */
 export const keyReadVerbs: ReadonlySet<Verb> = new Set(['get', 'range', 'history', 'readTxn']);

@@ -2,7 +2,7 @@ import type { RevisionBounds } from '../../gen/keychaindb/v1/kv.js';
 import type { Users } from '../auth/users.js';
 import type { Origin } from './author.js';
 import type { KeyRange } from './key-range.js';
-import type { KeyState } from './key-state.js';
+import type { KeyState, Size } from './key-state.js';
 import type { KeyValue } from './key-value.js';
 
 /** A write of a key. */
@@ -10,6 +10,11 @@ export interface KeyVersion {
   readonly revision: number;
   /** Undefined: the write deleted the key. */
   readonly object: KeyValue | undefined;
+}
+
+export interface FolderSize extends Size {
+  /** The whole prefix of the folder, as `toMapKey` gives it. */
+  readonly name: string;
 }
 
 /** The users, and the one that asks. */
@@ -60,6 +65,9 @@ export interface StateKeys {
   ): Promise<EncodedPage>;
   /** The number of keys in a range. */
   count(range: KeyRange): number;
+  measure(range: KeyRange): Size;
+  /** Visits each folder right below a prefix, in several turns. The state is still there when it resolves. */
+  folders(prefix: Uint8Array, visit: (folder: FolderSize) => void): Promise<void>;
   /** The writes of a key through a revision, newest first, as far back as history goes. */
   versions(
     key: Uint8Array,

@@ -53,7 +53,26 @@ export interface AuthState {
     | Standby
     | undefined;
   /** Only in a cluster that was made as a standby from a snapshot of etcd. It never changes. */
-  readonly earlierChanges?: EarlierChanges | undefined;
+  readonly earlierChanges?:
+    | EarlierChanges
+    | undefined;
+  /** Absent: there is none. */
+  readonly quotas?: Quotas | undefined;
+}
+
+export interface Quotas {
+  /** In the order of their prefixes, each prefix once. */
+  readonly quotas: readonly Quota[];
+}
+
+/** Limits the live keys of a prefix, and the bytes of their records (Q1). */
+export interface Quota {
+  readonly prefix: Uint8Array;
+  /** The limits hold for each folder right below the prefix, unless that folder has a quota of its own. */
+  readonly each: boolean;
+  /** Absent: no limit. */
+  readonly maxKeys?: number | undefined;
+  readonly maxBytes?: number | undefined;
 }
 
 /** A summary of the history in a snapshot of etcd (M1). No key outside the spans changed after `compacted_revision`. */
@@ -219,6 +238,7 @@ function createBaseAuthState(): AuthState {
     roles: [],
     standby: undefined,
     earlierChanges: undefined,
+    quotas: undefined,
   };
 }
 
@@ -244,6 +264,9 @@ export const AuthState: MessageFns<AuthState> = {
     }
     if (message.earlierChanges !== undefined) {
       EarlierChanges.encode(message.earlierChanges, writer.fork(58)).join();
+    }
+    if (message.quotas !== undefined) {
+      Quotas.encode(message.quotas, writer.fork(66)).join();
     }
     return writer;
   },
@@ -315,6 +338,139 @@ export const AuthState: MessageFns<AuthState> = {
             }
 
             message.earlierChanges = EarlierChanges.decode(reader, reader.uint32());
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.quotas = Quotas.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseQuotas(): Quotas {
+  return { quotas: [] };
+}
+
+export const Quotas: MessageFns<Quotas> = {
+  encode(message: Quotas, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.quotas) {
+      Quota.encode(v!, writer.fork(10)).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Quotas {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseQuotas() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            reader.countItem(); message.quotas.push(Quota.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseQuota(): Quota {
+  return { prefix: noBytes, each: false, maxKeys: undefined, maxBytes: undefined };
+}
+
+export const Quota: MessageFns<Quota> = {
+  encode(message: Quota, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.prefix.length !== 0) {
+      writer.bytes(10, message.prefix);
+    }
+    if (message.each !== false) {
+      writer.bool(16, message.each);
+    }
+    if (message.maxKeys !== undefined) {
+      writer.uint64(24, message.maxKeys);
+    }
+    if (message.maxBytes !== undefined) {
+      writer.uint64(32, message.maxBytes);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Quota {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseQuota() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.prefix = reader.bytes();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.each = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.maxKeys = reader.uint64Number();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.maxBytes = reader.uint64Number();
             continue;
           }
         }

@@ -734,12 +734,12 @@ export interface NearLimits {
 
 /** A limit of which four fifths or more are used. */
 export interface NearLimit {
-  /** leases, keys, users or watches. */
+  /** leases, keys, users or watches; quota-keys or quota-bytes, of the fullest prefix that has a quota. */
   readonly name: string;
-  /** Of users: bytes. */
+  /** Of users and quota-bytes: bytes. */
   readonly used: number;
   readonly max: number;
-  /** The key prefix that uses the most, as in PrefixLoad; of users: the role. */
+  /** The key prefix that uses the most, as in PrefixLoad; of users: the role; of a quota: the prefix that it limits. */
   readonly heaviest: string;
   /** Its part of `used`, estimated from a sample. 0: there is none. */
   readonly heaviestShare: number;

@@ -19,7 +19,7 @@ import {
   type ServiceError,
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
-import { AuthChange, AuthState, PasswordSalt, Role, Standby, StandbyLag, StandbyMode } from "./auth.js";
+import { AuthChange, AuthState, PasswordSalt, Quota, Role, Standby, StandbyLag, StandbyMode } from "./auth.js";
 import { View } from "./coordinator.js";
 import { Author, Nothing, RequestId } from "./log.js";
 
@@ -130,7 +130,7 @@ export interface RangeRequest {
   readonly findTime?:
     | number
     | undefined;
-  /** With `keys_only`: set `value_bytes`. */
+  /** With `keys_only`: set `value_bytes`. With `count`: set `bytes`. */
   readonly sizes?:
     | boolean
     | undefined;
@@ -158,7 +158,11 @@ export interface RangeResponse {
     | number
     | undefined;
   /** When `revision` was written, in milliseconds since 1970. Absent: its log entry is compacted. */
-  readonly time?: number | undefined;
+  readonly time?:
+    | number
+    | undefined;
+  /** Of the records of the keys in `count`, as a quota counts them. Absent: the request lacks `sizes`, or the node is of 0.6.0. */
+  readonly bytes?: number | undefined;
   readonly served: Served | undefined;
 }
 
@@ -730,6 +734,87 @@ export interface LoginResponse {
   readonly served: Served | undefined;
 }
 
+/** A folder is the part of a key up to and with the next slash after the prefix. The caller must be allowed to read the whole prefix. */
+export interface UsageRequest {
+  /** Empty: all keys. */
+  readonly prefix: Uint8Array;
+  /** Folders in the answer; 0: 100. An answer has at most 1,000, and about 1 MiB. */
+  readonly limit: number;
+  /** As in GetRequest. */
+  readonly node: string;
+  readonly local: boolean;
+}
+
+export interface UsageResponse {
+  /** Of all keys with the prefix. */
+  readonly total:
+    | PrefixUsage
+    | undefined;
+  /** Those with the most bytes, largest first. */
+  readonly folders: readonly PrefixUsage[];
+  /** All folders, also those that are left out. */
+  readonly folderCount: number;
+  /** Of the keys that lie in no folder. */
+  readonly directKeys: number;
+  readonly directBytes: number;
+  /** Of the state that was read. */
+  readonly revision: number;
+  readonly served: Served | undefined;
+}
+
+/** The live keys of a prefix, and the bytes of their records. */
+export interface PrefixUsage {
+  readonly prefix: Uint8Array;
+  readonly keys: number;
+  readonly bytes: number;
+  /** Only in UsageResponse, and for a caller with the role root: the quota that limits exactly this prefix. */
+  readonly quota?: Quota | undefined;
+}
+
+export interface ChangeQuotaRequest {
+  readonly change:
+    | //
+    /** Replaces the quota of its prefix, if there is one. */
+    { readonly $case: "set"; readonly value: Quota }
+    | //
+    /** The prefix of a quota. */
+    { readonly $case: "remove"; readonly value: Uint8Array }
+    | undefined;
+  readonly request: RequestId | undefined;
+}
+
+export interface ChangeQuotaResponse {
+  /** Of the data. */
+  readonly revision: number;
+  readonly served: Served | undefined;
+}
+
+export interface ListQuotasRequest {
+  /** Folders for each quota with `each`; 0: 10. At most 1,000, and about 1 MiB for all quotas. */
+  readonly limit: number;
+  /** As in GetRequest. */
+  readonly node: string;
+  readonly local: boolean;
+}
+
+export interface ListQuotasResponse {
+  /** In the order of their prefixes. */
+  readonly quotas: readonly QuotaStatus[];
+  /** Of the state that was read. */
+  readonly revision: number;
+  readonly served: Served | undefined;
+}
+
+export interface QuotaStatus {
+  readonly quota:
+    | Quota
+    | undefined;
+  /** With `each`: the fullest folders that it limits, fullest first. Otherwise its own prefix. */
+  readonly usage: readonly PrefixUsage[];
+  /** With `each`: all folders that it limits. */
+  readonly folderCount: number;
+}
+
 /** One revision of etcd. A standby applies it if it is the next one (M1): first the deletions, then the puts. */
 export interface ReplayRequest {
   readonly revision: number;
@@ -799,6 +884,9 @@ export interface Operation {
     /** A transaction without writes: any node answers it, and it makes no entry. */
     { readonly $case: "readTxn"; readonly value: TxnNested }
     | { readonly $case: "getRevision"; readonly value: GetRevisionRequest }
+    | { readonly $case: "usage"; readonly value: UsageRequest }
+    | { readonly $case: "changeQuota"; readonly value: ChangeQuotaRequest }
+    | { readonly $case: "listQuotas"; readonly value: ListQuotasRequest }
     | { readonly $case: "replay"; readonly value: ReplayRequest }
     | { readonly $case: "changeStandby"; readonly value: ChangeStandbyRequest }
     | undefined;
@@ -853,6 +941,9 @@ export interface OperationResult {
     | { readonly $case: "login"; readonly value: LoginResponse }
     | { readonly $case: "readTxn"; readonly value: TxnResponse }
     | { readonly $case: "getRevision"; readonly value: GetRevisionResponse }
+    | { readonly $case: "usage"; readonly value: UsageResponse }
+    | { readonly $case: "changeQuota"; readonly value: ChangeQuotaResponse }
+    | { readonly $case: "listQuotas"; readonly value: ListQuotasResponse }
     | { readonly $case: "replay"; readonly value: ReplayResponse }
     | { readonly $case: "changeStandby"; readonly value: ChangeStandbyResponse }
     | undefined;
@@ -1549,6 +1640,7 @@ function createBaseRangeResponse(): RangeResponse {
     encoded: undefined,
     revisionAtTime: undefined,
     time: undefined,
+    bytes: undefined,
     served: undefined,
   };
 }
@@ -1575,6 +1667,9 @@ export const RangeResponse: MessageFns<RangeResponse> = {
     }
     if (message.time !== undefined) {
       writer.uint64(56, message.time);
+    }
+    if (message.bytes !== undefined) {
+      writer.uint64(64, message.bytes);
     }
     if (message.served !== undefined) {
       Served.encode(message.served, writer.fork(122)).join();
@@ -1649,6 +1744,14 @@ export const RangeResponse: MessageFns<RangeResponse> = {
             }
 
             message.time = reader.uint64Number();
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.bytes = reader.uint64Number();
             continue;
           }
           case 15: {
@@ -6099,6 +6202,615 @@ export const LoginResponse: MessageFns<LoginResponse> = {
   },
 };
 
+function createBaseUsageRequest(): UsageRequest {
+  return { prefix: noBytes, limit: 0, node: "", local: false };
+}
+
+export const UsageRequest: MessageFns<UsageRequest> = {
+  encode(message: UsageRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.prefix.length !== 0) {
+      writer.bytes(10, message.prefix);
+    }
+    if (message.limit !== 0) {
+      writer.uint32(16, message.limit);
+    }
+    if (message.node !== "") {
+      writer.string(26, message.node);
+    }
+    if (message.local !== false) {
+      writer.bool(32, message.local);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): UsageRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseUsageRequest() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.prefix = reader.bytes();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.limit = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.node = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.local = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseUsageResponse(): UsageResponse {
+  return {
+    total: undefined,
+    folders: [],
+    folderCount: 0,
+    directKeys: 0,
+    directBytes: 0,
+    revision: 0,
+    served: undefined,
+  };
+}
+
+export const UsageResponse: MessageFns<UsageResponse> = {
+  encode(message: UsageResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.total !== undefined) {
+      PrefixUsage.encode(message.total, writer.fork(10)).join();
+    }
+    for (const v of message.folders) {
+      PrefixUsage.encode(v!, writer.fork(18)).join();
+    }
+    if (message.folderCount !== 0) {
+      writer.uint64(24, message.folderCount);
+    }
+    if (message.directKeys !== 0) {
+      writer.uint64(32, message.directKeys);
+    }
+    if (message.directBytes !== 0) {
+      writer.uint64(40, message.directBytes);
+    }
+    if (message.revision !== 0) {
+      writer.uint64(48, message.revision);
+    }
+    if (message.served !== undefined) {
+      Served.encode(message.served, writer.fork(122)).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): UsageResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseUsageResponse() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.total = PrefixUsage.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            reader.countItem(); message.folders.push(PrefixUsage.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.folderCount = reader.uint64Number();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.directKeys = reader.uint64Number();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.directBytes = reader.uint64Number();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.revision = reader.uint64Number();
+            continue;
+          }
+          case 15: {
+            if (tag !== 122) {
+              break;
+            }
+
+            message.served = Served.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBasePrefixUsage(): PrefixUsage {
+  return { prefix: noBytes, keys: 0, bytes: 0, quota: undefined };
+}
+
+export const PrefixUsage: MessageFns<PrefixUsage> = {
+  encode(message: PrefixUsage, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.prefix.length !== 0) {
+      writer.bytes(10, message.prefix);
+    }
+    if (message.keys !== 0) {
+      writer.uint64(16, message.keys);
+    }
+    if (message.bytes !== 0) {
+      writer.uint64(24, message.bytes);
+    }
+    if (message.quota !== undefined) {
+      Quota.encode(message.quota, writer.fork(34)).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PrefixUsage {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePrefixUsage() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.prefix = reader.bytes();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.keys = reader.uint64Number();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.bytes = reader.uint64Number();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.quota = Quota.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseChangeQuotaRequest(): ChangeQuotaRequest {
+  return { change: undefined, request: undefined };
+}
+
+export const ChangeQuotaRequest: MessageFns<ChangeQuotaRequest> = {
+  encode(message: ChangeQuotaRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    switch (message.change?.$case) {
+      case "set":
+        Quota.encode(message.change.value, writer.fork(10)).join();
+        break;
+      case "remove":
+        writer.bytes(18, message.change.value);
+        break;
+    }
+    if (message.request !== undefined) {
+      RequestId.encode(message.request, writer.fork(114)).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ChangeQuotaRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseChangeQuotaRequest() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.change = { $case: "set", value: Quota.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.change = { $case: "remove", value: reader.bytes() };
+            continue;
+          }
+          case 14: {
+            if (tag !== 114) {
+              break;
+            }
+
+            message.request = RequestId.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseChangeQuotaResponse(): ChangeQuotaResponse {
+  return { revision: 0, served: undefined };
+}
+
+export const ChangeQuotaResponse: MessageFns<ChangeQuotaResponse> = {
+  encode(message: ChangeQuotaResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.revision !== 0) {
+      writer.uint64(8, message.revision);
+    }
+    if (message.served !== undefined) {
+      Served.encode(message.served, writer.fork(122)).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ChangeQuotaResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseChangeQuotaResponse() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.revision = reader.uint64Number();
+            continue;
+          }
+          case 15: {
+            if (tag !== 122) {
+              break;
+            }
+
+            message.served = Served.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseListQuotasRequest(): ListQuotasRequest {
+  return { limit: 0, node: "", local: false };
+}
+
+export const ListQuotasRequest: MessageFns<ListQuotasRequest> = {
+  encode(message: ListQuotasRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.limit !== 0) {
+      writer.uint32(8, message.limit);
+    }
+    if (message.node !== "") {
+      writer.string(18, message.node);
+    }
+    if (message.local !== false) {
+      writer.bool(24, message.local);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ListQuotasRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseListQuotasRequest() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.limit = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.node = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.local = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseListQuotasResponse(): ListQuotasResponse {
+  return { quotas: [], revision: 0, served: undefined };
+}
+
+export const ListQuotasResponse: MessageFns<ListQuotasResponse> = {
+  encode(message: ListQuotasResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.quotas) {
+      QuotaStatus.encode(v!, writer.fork(10)).join();
+    }
+    if (message.revision !== 0) {
+      writer.uint64(16, message.revision);
+    }
+    if (message.served !== undefined) {
+      Served.encode(message.served, writer.fork(122)).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ListQuotasResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseListQuotasResponse() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            reader.countItem(); message.quotas.push(QuotaStatus.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.revision = reader.uint64Number();
+            continue;
+          }
+          case 15: {
+            if (tag !== 122) {
+              break;
+            }
+
+            message.served = Served.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseQuotaStatus(): QuotaStatus {
+  return { quota: undefined, usage: [], folderCount: 0 };
+}
+
+export const QuotaStatus: MessageFns<QuotaStatus> = {
+  encode(message: QuotaStatus, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.quota !== undefined) {
+      Quota.encode(message.quota, writer.fork(10)).join();
+    }
+    for (const v of message.usage) {
+      PrefixUsage.encode(v!, writer.fork(18)).join();
+    }
+    if (message.folderCount !== 0) {
+      writer.uint64(24, message.folderCount);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): QuotaStatus {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseQuotaStatus() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.quota = Quota.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            reader.countItem(); message.usage.push(PrefixUsage.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.folderCount = reader.uint64Number();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 function createBaseReplayRequest(): ReplayRequest {
   return { revision: 0, ranges: [], deletions: [], puts: [], request: undefined };
 }
@@ -6553,6 +7265,15 @@ export const Operation: MessageFns<Operation> = {
       case "getRevision":
         GetRevisionRequest.encode(message.operation.value, writer.fork(242)).join();
         break;
+      case "usage":
+        UsageRequest.encode(message.operation.value, writer.fork(250)).join();
+        break;
+      case "changeQuota":
+        ChangeQuotaRequest.encode(message.operation.value, writer.fork(258)).join();
+        break;
+      case "listQuotas":
+        ListQuotasRequest.encode(message.operation.value, writer.fork(266)).join();
+        break;
       case "replay":
         ReplayRequest.encode(message.operation.value, writer.fork(482)).join();
         break;
@@ -6759,6 +7480,30 @@ export const Operation: MessageFns<Operation> = {
             message.operation = { $case: "getRevision", value: GetRevisionRequest.decode(reader, reader.uint32()) };
             continue;
           }
+          case 31: {
+            if (tag !== 250) {
+              break;
+            }
+
+            message.operation = { $case: "usage", value: UsageRequest.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 32: {
+            if (tag !== 258) {
+              break;
+            }
+
+            message.operation = { $case: "changeQuota", value: ChangeQuotaRequest.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 33: {
+            if (tag !== 266) {
+              break;
+            }
+
+            message.operation = { $case: "listQuotas", value: ListQuotasRequest.decode(reader, reader.uint32()) };
+            continue;
+          }
           case 60: {
             if (tag !== 482) {
               break;
@@ -6961,6 +7706,15 @@ export const OperationResult: MessageFns<OperationResult> = {
       case "getRevision":
         GetRevisionResponse.encode(message.result.value, writer.fork(242)).join();
         break;
+      case "usage":
+        UsageResponse.encode(message.result.value, writer.fork(250)).join();
+        break;
+      case "changeQuota":
+        ChangeQuotaResponse.encode(message.result.value, writer.fork(258)).join();
+        break;
+      case "listQuotas":
+        ListQuotasResponse.encode(message.result.value, writer.fork(266)).join();
+        break;
       case "replay":
         ReplayResponse.encode(message.result.value, writer.fork(482)).join();
         break;
@@ -7158,6 +7912,30 @@ export const OperationResult: MessageFns<OperationResult> = {
             }
 
             message.result = { $case: "getRevision", value: GetRevisionResponse.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 31: {
+            if (tag !== 250) {
+              break;
+            }
+
+            message.result = { $case: "usage", value: UsageResponse.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 32: {
+            if (tag !== 258) {
+              break;
+            }
+
+            message.result = { $case: "changeQuota", value: ChangeQuotaResponse.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 33: {
+            if (tag !== 266) {
+              break;
+            }
+
+            message.result = { $case: "listQuotas", value: ListQuotasResponse.decode(reader, reader.uint32()) };
             continue;
           }
           case 60: {
@@ -7604,6 +8382,35 @@ export const KVService = {
     responseSerialize: (value: LoginResponse): Buffer => encoded(LoginResponse, value),
     responseDeserialize: (value: Buffer): LoginResponse => LoginResponse.decode(value),
   },
+  /** The keys and bytes of a prefix, and of its largest folders. */
+  usage: {
+    path: "/keychaindb.v1.KV/Usage" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: UsageRequest): Buffer => encoded(UsageRequest, value),
+    requestDeserialize: (value: Buffer): UsageRequest => UsageRequest.decode(value),
+    responseSerialize: (value: UsageResponse): Buffer => encoded(UsageResponse, value),
+    responseDeserialize: (value: Buffer): UsageResponse => UsageResponse.decode(value),
+  },
+  /** Both need the role root. */
+  changeQuota: {
+    path: "/keychaindb.v1.KV/ChangeQuota" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ChangeQuotaRequest): Buffer => encoded(ChangeQuotaRequest, value),
+    requestDeserialize: (value: Buffer): ChangeQuotaRequest => ChangeQuotaRequest.decode(value),
+    responseSerialize: (value: ChangeQuotaResponse): Buffer => encoded(ChangeQuotaResponse, value),
+    responseDeserialize: (value: Buffer): ChangeQuotaResponse => ChangeQuotaResponse.decode(value),
+  },
+  listQuotas: {
+    path: "/keychaindb.v1.KV/ListQuotas" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ListQuotasRequest): Buffer => encoded(ListQuotasRequest, value),
+    requestDeserialize: (value: Buffer): ListQuotasRequest => ListQuotasRequest.decode(value),
+    responseSerialize: (value: ListQuotasResponse): Buffer => encoded(ListQuotasResponse, value),
+    responseDeserialize: (value: Buffer): ListQuotasResponse => ListQuotasResponse.decode(value),
+  },
   /** For `keychaindb move`. Both need the role root. */
   replay: {
     path: "/keychaindb.v1.KV/Replay" as const,
@@ -7656,6 +8463,11 @@ export interface KVServer extends UntypedServiceImplementation {
   /** The first part of a login, which proxies do for their clients. */
   getSalt: handleUnaryCall<GetSaltRequest, GetSaltResponse>;
   login: handleUnaryCall<LoginRequest, LoginResponse>;
+  /** The keys and bytes of a prefix, and of its largest folders. */
+  usage: handleUnaryCall<UsageRequest, UsageResponse>;
+  /** Both need the role root. */
+  changeQuota: handleUnaryCall<ChangeQuotaRequest, ChangeQuotaResponse>;
+  listQuotas: handleUnaryCall<ListQuotasRequest, ListQuotasResponse>;
   /** For `keychaindb move`. Both need the role root. */
   replay: handleUnaryCall<ReplayRequest, ReplayResponse>;
   changeStandby: handleUnaryCall<ChangeStandbyRequest, ChangeStandbyResponse>;
@@ -7899,6 +8711,53 @@ export interface KVClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: LoginResponse) => void,
+  ): ClientUnaryCall;
+  /** The keys and bytes of a prefix, and of its largest folders. */
+  usage(
+    request: UsageRequest,
+    callback: (error: ServiceError | null, response: UsageResponse) => void,
+  ): ClientUnaryCall;
+  usage(
+    request: UsageRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: UsageResponse) => void,
+  ): ClientUnaryCall;
+  usage(
+    request: UsageRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: UsageResponse) => void,
+  ): ClientUnaryCall;
+  /** Both need the role root. */
+  changeQuota(
+    request: ChangeQuotaRequest,
+    callback: (error: ServiceError | null, response: ChangeQuotaResponse) => void,
+  ): ClientUnaryCall;
+  changeQuota(
+    request: ChangeQuotaRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: ChangeQuotaResponse) => void,
+  ): ClientUnaryCall;
+  changeQuota(
+    request: ChangeQuotaRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: ChangeQuotaResponse) => void,
+  ): ClientUnaryCall;
+  listQuotas(
+    request: ListQuotasRequest,
+    callback: (error: ServiceError | null, response: ListQuotasResponse) => void,
+  ): ClientUnaryCall;
+  listQuotas(
+    request: ListQuotasRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: ListQuotasResponse) => void,
+  ): ClientUnaryCall;
+  listQuotas(
+    request: ListQuotasRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: ListQuotasResponse) => void,
   ): ClientUnaryCall;
   /** For `keychaindb move`. Both need the role root. */
   replay(

@@ -5,7 +5,7 @@
 import { noBytes } from "../../../base/bytes.js";
 import { MessageReader as BinaryReader } from "../../../base/message-reader.js";
 import { MessageWriter as BinaryWriter } from "../../../base/message-writer.js";
-import { Role, Standby, User } from "./auth.js";
+import { Quotas, Role, Standby, User } from "./auth.js";
 
 /** The disk format: what stands in a log. Both logs, the chain's and Raft's, use one envelope. */
 
@@ -251,7 +251,11 @@ export interface AuthChanged {
   /** AuthState.revision after the change. */
   readonly revision: number;
   /** Absent: it stays as it is. */
-  readonly standby?: Standby | undefined;
+  readonly standby?:
+    | Standby
+    | undefined;
+  /** All quotas after the change. Absent: they stay as they are. */
+  readonly quotas?: Quotas | undefined;
 }
 
 export interface SessionsExpired {
@@ -2125,6 +2129,7 @@ function createBaseAuthChanged(): AuthChanged {
     fingerprint: 0,
     revision: 0,
     standby: undefined,
+    quotas: undefined,
   };
 }
 
@@ -2156,6 +2161,9 @@ export const AuthChanged: MessageFns<AuthChanged> = {
     }
     if (message.standby !== undefined) {
       Standby.encode(message.standby, writer.fork(74)).join();
+    }
+    if (message.quotas !== undefined) {
+      Quotas.encode(message.quotas, writer.fork(82)).join();
     }
     return writer;
   },
@@ -2243,6 +2251,14 @@ export const AuthChanged: MessageFns<AuthChanged> = {
             }
 
             message.standby = Standby.decode(reader, reader.uint32());
+            continue;
+          }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.quotas = Quotas.decode(reader, reader.uint32());
             continue;
           }
         }
