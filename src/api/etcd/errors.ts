@@ -101,16 +101,20 @@ export function etcdError(name: EtcdErrorName): EtcdError {
 export function toEtcdError(thrown: unknown): EtcdError {
   if (thrown instanceof EtcdError) return thrown;
   const error = KeychainError.from(thrown);
-  if (error.reason === 'CORRUPT' && 'remedy' in error.metadata) {
-    const { code, message } = etcdError('corrupt');
-    return new EtcdError(code, `${message}: ${error.message}`);
-  }
+  if (error.reason === 'CORRUPT' && 'remedy' in error.metadata) return explained('corrupt', error);
+  if (error.reason === 'QUOTA_EXCEEDED') return explained('diskFull', error);
   const name = namesByReason[error.reason] ?? nameOfMissing(error);
   if (name !== undefined) return etcdError(name);
   const kind = reasonStatus(error.reason);
   if (kind === 'UNAVAILABLE' && error.reason !== 'STANDBY') return etcdError('noLeader');
   const code = kind === 'OK' ? status.UNKNOWN : statusNumber[kind];
   return new EtcdError(code, `etcdserver: ${error.message}`);
+}
+
+/** etcd's text, followed by ours. */
+function explained(name: EtcdErrorName, error: KeychainError): EtcdError {
+  const { code, message } = etcdError(name);
+  return new EtcdError(code, `${message}: ${error.message}`);
 }
 
 /** Reasons for which etcd has several texts. */

@@ -45,6 +45,8 @@ export const checkpointsInEntryMax = 4_096;
 export const tokensMax = 500_000;
 /** Tokens that one entry prolongs. */
 export const tokensInEntryMax = 1_024;
+/** Bytes of the credits that a head remembers (Q3): those of about 25,000 prefixes. Beyond that it forgets them, and measures again. */
+export const creditBytesMax = 4 << 20;
 /** A SYNCING member that lacks at most so many bytes is near, however long its round trip and its sync take (N2). */
 export const joinLagBytes = 64 << 10;
 /** Milliseconds that wall and monotonic clock may part between two ticks before all read leases are dropped. */

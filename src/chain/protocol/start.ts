@@ -15,6 +15,7 @@ import { noKeyLeases } from './expiry/key-leases.js';
 import { logBoundsDefault, sessionSilenceMs } from './limits.js';
 import { newReplica } from './reads/replica-reads.js';
 import type { NodeIdentity, NodeState, NodeTiming } from './state.js';
+import { noCredits } from './writes/quota-check.js';
 import { spaceAtStart } from './writes/space.js';
 
 /** The state that a process finds on its disk. */
@@ -101,6 +102,7 @@ export function startState(
     lastPromiseRound: Number.NEGATIVE_INFINITY,
     historyMarks: [],
     space: spaceAtStart(disk),
+    credits: noCredits(),
     silence: { afterMs: silenceMs, marks: [], lookAt: now, found: [], through: 0 },
     leaseTimes: {
       ends: new WeakMap(),

@@ -267,6 +267,29 @@ interface Alarm extends Shortage {
   readonly epoch: number;
 }
 
+/** At least the keys and bytes that a limited prefix has after the newest entry. */
+export interface Charged {
+  keys: number;
+  bytes: number;
+  /** In which the prefix was measured. While that round lasts, the figures are exact. */
+  readonly round: number;
+}
+
+/** What a head knows about the usage of quotas (Q3). It is only a cache. */
+export interface Credits {
+  /** The figures hold only in this epoch, and for this revision of the users. */
+  epoch: number;
+  usersRevision: number;
+  /** The end of the log when the round began. */
+  lastIndex: number;
+  /** Rises with each block, and with each deletion of a range. */
+  round: number;
+  /** By prefix. */
+  readonly charged: Map<string, Charged>;
+  /** The memory that `charged` takes. */
+  bytes: number;
+}
+
 export interface Counters {
   queriesAnswered: number;
   queriesSent: number;
@@ -375,4 +398,5 @@ export interface NodeState {
   readonly silence: Silence;
   readonly leaseTimes: LeaseTimes;
   readonly space: Space;
+  readonly credits: Credits;
 }

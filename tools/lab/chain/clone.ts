@@ -77,6 +77,7 @@ export function cloneNode(state: NodeState): NodeState {
       replicaQueries: waiting.replicaQueries,
     },
     counters: { ...state.counters },
+    credits: structuredClone(state.credits),
     silence: {
       ...state.silence,
       marks: [...state.silence.marks],

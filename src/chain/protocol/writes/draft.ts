@@ -16,7 +16,7 @@ import {
   type Written,
 } from '../../../model/operations/key-state.js';
 import type { KeyValue } from '../../../model/operations/key-value.js';
-import { operationOf } from '../../../model/operations/lookup.js';
+import { operationOf, whyTooNew } from '../../../model/operations/lookup.js';
 import {
   deletedRangesOf,
   type LogRecord,
@@ -34,7 +34,8 @@ import { noteLeasesOf, whyNoRoom } from '../expiry/leases.js';
 import type { Evaluated, Refusal, WriteRequest } from '../messages.js';
 import type { NodeState } from '../state.js';
 import { positionOf, type Turn } from '../turn.js';
-import { whyStandby } from './permission.js';
+import { ifCertain, whyStandby } from './permission.js';
+import { QuotaCheck } from './quota-check.js';
 import { whyNoSpace } from './space.js';
 import { bytesOf, waitFor } from './waiting-writes.js';
 
@@ -62,6 +63,7 @@ export class Draft {
   #compacted = 0;
   /** Of the data after the newest entry (R19). */
   #revision: number;
+  #quotas: QuotaCheck | undefined;
   bytes = 0;
 
   constructor(state: NodeState, stamp: Stamp, now: number) {
@@ -92,6 +94,8 @@ export class Draft {
     assert(active !== undefined, 'a head has an active view');
     const standby = whyStandby(ledger);
     if (standby !== undefined && !standbyTakes(write.asked)) return standby;
+    const tooNew = whyTooNew(write.asked, active);
+    if (tooNew !== undefined) return tooNew;
     const index = ledger.last.index + this.#entries.length + 1;
     const id: EntryId = { generation: active.epoch, index };
     const { asked, stored } = write;
@@ -107,8 +111,17 @@ export class Draft {
     if (doubts.length > 0) return doubts[0];
     const full = whyNoRoom(ledger, record) ?? whyNoSpace(this.#state, record, this.bytes);
     if (full !== undefined) return full;
-    if (record.$case === 'compacted') this.#compacted = record.value.revision;
     const revision = revisionAfter(this.#revision, record);
+    // Q5: a standby stays an exact copy.
+    if (users.quotas !== undefined && standby === undefined) {
+      this.#quotas ??= new QuotaCheck(this.#state, {
+        written: this.#written,
+        deleted: this.#deleted,
+      });
+      const beyond = this.#quotas.admit({ record, revision, stored, keys });
+      if (beyond !== undefined) return ifCertain(this.#state, beyond, this.#now);
+    }
+    if (record.$case === 'compacted') this.#compacted = record.value.revision;
     this.#revision = revision;
     const payload = encoded(ChainRecord, { record });
     this.#entries.push({
@@ -182,6 +195,7 @@ export class Draft {
     this.#requests.clear();
     this.#written.clear();
     this.#deleted = [];
+    this.#quotas = undefined;
     this.bytes = 0;
   }
 

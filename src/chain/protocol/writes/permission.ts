@@ -5,6 +5,7 @@ import { isStandby } from '../../../model/auth/users.js';
 import { type Ledger, stagedVersionsOf } from '../../ledger/ledger.js';
 import { whyUsersInDoubt } from '../divergence/doubts.js';
 import type { Refusal } from '../messages.js';
+import { hasReadLease } from '../reads/read-lease.js';
 import type { NodeState } from '../state.js';
 
 /*
@@ -30,6 +31,16 @@ export function whyNotPermitted(
   const error = whyRefused(ledger.users, claim, keysOfLease(ledger, showsLeasedKeys));
   return error && { reason: error.reason, message: error.message };
 }
+
+/** Without a read lease, another node may be the head by now, and know newer users and quotas. */
+export function ifCertain(state: NodeState, refusal: Refusal, now: number): Refusal {
+  return hasReadLease(state, now) ? refusal : uncertain;
+}
+
+const uncertain: Refusal = {
+  reason: 'LEASE_EXPIRED',
+  message: 'the head can not tell whether it knows all users and quotas; nothing was applied',
+};
 
 const standby: Refusal = {
   reason: 'STANDBY',

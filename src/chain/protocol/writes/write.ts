@@ -30,12 +30,11 @@ import {
 } from '../limits.js';
 import type { Evaluated, Refusal, WriteRequest } from '../messages.js';
 import { afterCommit } from '../reads/read.js';
-import { hasReadLease } from '../reads/read-lease.js';
 import type { NodeState } from '../state.js';
 import { notHead, type Turn, viewAsHead } from '../turn.js';
 import { Draft } from './draft.js';
 import { stampOf } from './own-entry.js';
-import { whyNotPermitted } from './permission.js';
+import { ifCertain, whyNotPermitted } from './permission.js';
 import { forget, waitFor } from './waiting-writes.js';
 
 /*
@@ -63,18 +62,12 @@ export function onWritesReceived(
     if (now >= write.deadline) continue;
     const refusal = whyNotPermitted(state, write.claim) ?? whySessionInDoubt(state, write.request);
     if (refusal === undefined) admit(turn, draft, write);
-    else turn.refuse(write.token, hasReadLease(state, now) ? refusal : uncertain);
+    else turn.refuse(write.token, ifCertain(state, refusal, now));
   }
   if (state.space.alarm !== alarm) turn.effect({ type: 'beat' });
   draft.appendTo(turn);
   commitWhatMay(turn, now);
 }
-
-/** Another node may be the head by now, and know newer users. */
-const uncertain: Refusal = {
-  reason: 'LEASE_EXPIRED',
-  message: 'the head can not tell whether it knows all users; nothing was applied',
-};
 
 /** One write: refused, answered from its recorded outcome, joined to its staged entry, or drafted. */
 function admit(turn: Turn, draft: Draft, write: WriteRequest): void {

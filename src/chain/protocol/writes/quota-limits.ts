@@ -1,0 +1,44 @@
+import { fromMapKey } from '../../../base/bytes.js';
+import { keyText } from '../../../base/key-text.js';
+import { numberText } from '../../../base/number-text.js';
+import type { Size } from '../../../model/operations/key-state.js';
+import type { Scope } from '../../../model/operations/quota.js';
+import type { Refusal } from '../messages.js';
+
+/* Q4: whether a record fits the quota of one prefix. */
+
+/** Existing keys may grow to this share of the limit of bytes, because Kubernetes must write an object to delete it. */
+const growthShare = 1.25;
+
+/** What a record adds to a prefix; negative: it removes so much. */
+export interface Change extends Size {
+  /** The part of `bytes` by which overwritten keys grow although their values do not: their revisions get longer. */
+  readonly incidentalBytes: number;
+}
+
+export function whyBeyondQuota(scope: Scope, used: Size, change: Change): Refusal | undefined {
+  const { maxKeys = Infinity, maxBytes = Infinity } = scope.quota;
+  const addsKeys = change.keys > 0;
+  if (!addsKeys && change.bytes <= change.incidentalBytes) return undefined;
+  if (addsKeys && used.keys + change.keys > maxKeys)
+    return refusal(scope, 'keys', { used, change, allowed: numberText(maxKeys) });
+  const bytesMax = addsKeys ? maxBytes : Math.floor(growthShare * maxBytes);
+  if (used.bytes + change.bytes <= bytesMax) return undefined;
+  const margin = addsKeys ? '' : `, or ${numberText(bytesMax)} while existing keys grow`;
+  return refusal(scope, 'bytes', { used, change, allowed: numberText(maxBytes) + margin });
+}
+
+function refusal(
+  { prefix, quota }: Scope,
+  unit: keyof Size,
+  {
+    used,
+    change,
+    allowed,
+  }: { readonly used: Size; readonly change: Size; readonly allowed: string },
+): Refusal {
+  const whose = quota.each ? `the quota of each folder in "${keyText(quota.prefix)}"` : 'its quota';
+  const figures = `has ${numberText(used[unit])} ${unit}, the write adds ${numberText(change[unit])}`;
+  const message = `${keyText(fromMapKey(prefix))} ${figures}, and ${whose} allows ${allowed}: nothing was applied. Delete keys there, or raise the quota with \`keychaindb quota set\``;
+  return { reason: 'QUOTA_EXCEEDED', message };
+}
