@@ -25,8 +25,10 @@ import {
   clientSignatures,
   leaseSignatures,
   lockSignatures,
+  quotaSignatures,
   standbySignatures,
 } from './options.js';
+import { quotaMethods, usageMethod } from './quota-methods.js';
 import { refuseRemovedMethods } from './removed-methods.js';
 import { runTxn } from './ttl-writes.js';
 import { viewOf } from './views.js';
@@ -34,6 +36,7 @@ import { Watches } from './watches.js';
 
 export type { Reason } from '../base/errors.js';
 export { KeychainError } from '../base/errors.js';
+export type { Quota } from '../gen/keychaindb/v1/auth.js';
 export type {
   ChainStatusResponse,
   ClusterStatusResponse,
@@ -54,7 +57,10 @@ export type {
   KeyVersion,
   LeaseStatus,
   ListLeasesResponse,
+  ListQuotasResponse,
+  PrefixUsage,
   PutResponse,
+  QuotaStatus,
   RangeEntry,
   RangeResponse,
   RevokeLeaseResponse,
@@ -62,6 +68,7 @@ export type {
   TxnObject,
   TxnResponse,
   TxnResult,
+  UsageResponse,
 } from '../gen/keychaindb/v1/kv.js';
 export type { Author } from '../gen/keychaindb/v1/log.js';
 export type { GetLoadResponse, GetTraceResponse, Span } from '../gen/keychaindb/v1/telemetry.js';
@@ -103,6 +110,8 @@ export function connect(options: ConnectOptions): KeychainClient {
     auth: checkedMethods(authMethods(operations), authSignatures),
     leases: checkedMethods({ ...leases, hold }, leaseSignatures),
     locks: refuseRemovedMethods('locks', checkedMethods<LockClient>(locks, lockSignatures)),
+    quotas: checkedMethods(quotaMethods(operations), quotaSignatures),
+    usage: usageMethod(operations),
     standby: checkedMethods(standbyMethods(operations), standbySignatures),
     token: (limits) => operations.asUser(async () => login?.token(), limits),
     modify: modifier.modifyFor(rawCodec),

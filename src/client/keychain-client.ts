@@ -20,6 +20,7 @@ import type {
   KeyChange,
   KeyVersion,
   ListLeasesResponse,
+  ListQuotasResponse,
   PutResponse,
   RangeEntry,
   RangeResponse,
@@ -27,6 +28,7 @@ import type {
   ReplayResponse,
   RevokeLeaseResponse,
   TxnResponse,
+  UsageResponse,
 } from '../gen/keychaindb/v1/kv.js';
 import type {
   GetLoadResponse,
@@ -155,6 +157,8 @@ export interface RangeOptions extends GetOptions {
   readonly keysOnly?: boolean;
   /** Count all keys of the range, also those that come on further pages. */
   readonly count?: boolean;
+  /** With `count`, the response has the `bytes` of these keys. With `keysOnly`, each entry has its `valueBytes`. */
+  readonly sizes?: boolean;
   /** From the answer before: the next page, as of the same revision. */
   readonly page?: Uint8Array;
   /** The node keeps this revision for a minute after each page, even if a compaction comes. Name the `node`. */
@@ -282,6 +286,30 @@ export interface AuthClient {
   revokePermission(role: string, keys: PermittedKeys, options?: OperationOptions): Promise<void>;
 }
 
+export interface FolderOptions extends ReadOptions {
+  /** Folders in the answer, at most 1,000. By default 100 for `usage`, and 10 for each quota. */
+  readonly limit?: number;
+}
+
+/** At least one of the two limits is needed. */
+export interface QuotaLimits {
+  readonly maxKeys?: number | undefined;
+  /** Of the live keys and their values, and a few more for each key. */
+  readonly maxBytes?: number | undefined;
+  /** The limits hold for each folder right below the prefix, unless that folder has a quota of its own. */
+  readonly each?: boolean | undefined;
+}
+
+/** A write that would take a prefix beyond its quota rejects with QUOTA_EXCEEDED. All methods need the role root. */
+export interface QuotaClient {
+  /** Replaces the quota of exactly this prefix, if there is one. It deletes no key. */
+  set(prefix: Key, limits: QuotaLimits, options?: OperationOptions): Promise<void>;
+  /** Rejects with QUOTA_NOT_FOUND if no quota has exactly this prefix. */
+  remove(prefix: Key, options?: OperationOptions): Promise<void>;
+  /** All quotas, each with its usage, or with that of its fullest folders. */
+  list(options?: FolderOptions): Promise<ListQuotasResponse>;
+}
+
 /** The steps of `keychaindb move`, which alone knows a safe order for them. They need the role root. */
 export interface StandbyClient {
   /** `standby` has the mode, and `revision` the newest revision. */
@@ -335,6 +363,8 @@ export interface KeychainClient extends AsyncDisposable {
   range(options?: RangeOptions): Promise<RangeResponse>;
   /** All entries of a range, page by page, as of one revision. */
   entries(options?: RangeOptions): AsyncIterable<RangeEntry>;
+  /** The exact keys and bytes of a prefix, and of its largest folders: the parts of its keys through the next slash. */
+  usage(prefix?: Key, options?: FolderOptions): Promise<UsageResponse>;
   /** The newest versions of a key. `more`: ask again for those before the last one. */
   history(key: Key, options?: HistoryOptions): Promise<HistoryResponse>;
   /** All versions of a key that can still be read, newest first, also its deletions. */
@@ -385,6 +415,7 @@ export interface KeychainClient extends AsyncDisposable {
   readonly auth: AuthClient;
   readonly leases: LeaseClient;
   readonly locks: LockClient;
+  readonly quotas: QuotaClient;
   readonly standby: StandbyClient;
   /** The user's token, for requests over HTTP; logs in if needed. Undefined without a user, or while access control is off. */
   token(options?: OperationOptions): Promise<string | undefined>;

@@ -13,6 +13,7 @@ import type {
   ConnectOptions,
   KeychainClient,
   LeaseClient,
+  QuotaClient,
   TypedView,
 } from './keychain-client.js';
 
@@ -58,6 +59,7 @@ const ofRange = [
   'descending',
   'keysOnly',
   'count',
+  'sizes',
   'page',
   'hold',
   'findTime',
@@ -81,6 +83,7 @@ export const clientSignatures: Signatures<Omit<KeychainClient, 'json' | 'text'>>
   get: call(['key'], ...ofRead, 'revision'),
   range: call([], ...ofRange),
   entries: iteration([], ...ofRange),
+  usage: call(['prefix'], ...ofRead, 'limit'),
   history: call(['key'], ...ofHistory),
   versions: iteration(['key'], ...ofHistory),
   watch: iteration([], ...ofWatch),
@@ -150,6 +153,12 @@ export const leaseSignatures: Signatures<LeaseClient> = {
   list: call([]),
 };
 
+export const quotaSignatures: Signatures<QuotaClient> = {
+  set: call(['prefix', 'limits']),
+  remove: call(['prefix']),
+  list: call([], ...ofRead, 'limit'),
+};
+
 export const authSignatures: Signatures<AuthClient> = {
   status: call([]),
   save: call([], ...ofRead),
@@ -206,6 +215,8 @@ export const switches = new Set([
   'descending',
   'keysOnly',
   'count',
+  'sizes',
+  'each',
   'hold',
   'previous',
   'puts',

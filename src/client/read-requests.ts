@@ -20,7 +20,7 @@ import type {
 
 export function getRequestOf(key: Key, { node = '', revision, local }: GetOptions): GetRequest {
   const at = revision && wholeOf(revision, 'revision');
-  return { key: bytesOf(key, 'key'), node: textOf(node), revision: at, local };
+  return { key: bytesOf(key, 'key'), node: nodeOf(node), revision: at, local };
 }
 
 export function rangeRequestOf(options: RangeOptions): RangeRequest {
@@ -29,18 +29,19 @@ export function rangeRequestOf(options: RangeOptions): RangeRequest {
   return {
     ...{ ...keysOf(options), descending, keysOnly, count, page, local },
     ...(options.hold === true && { hold: true, held: page?.byteLength > 0 }),
+    ...(options.sizes === true && { sizes: true }),
     ...(options.withTime === true && { withTime: true }),
     ...(options.findTime !== undefined && { findTime: wholeOf(options.findTime, 'findTime') }),
     limit: wholeOf(limit, 'limit', uint32Max),
     revision: wholeOf(revision, 'revision'),
-    node: textOf(node),
+    node: nodeOf(node),
   };
 }
 
 export function historyRequestOf(key: Key, options: HistoryOptions): HistoryRequest {
   const { limit = 0, before = 0, node = '', local = false } = options;
   return {
-    ...{ key: bytesOf(key, 'key'), node: textOf(node), local },
+    ...{ key: bytesOf(key, 'key'), node: nodeOf(node), local },
     ...{ limit: wholeOf(limit, 'limit', uint32Max), before: wholeOf(before, 'before') },
     ...(options.withTime === true && { withTime: true }),
     ...(options.withAuthor === true && { withAuthor: true }),
@@ -68,7 +69,7 @@ export function keyOrRangeOf(given: PermittedKeys): Pick<WatchStart, 'key' | 'ke
   return { key: bytesOf(given.key, 'key'), keys: undefined };
 }
 
-function textOf(node: string): string {
+export function nodeOf(node: string): string {
   if (typeof node === 'string') return node;
   throw new KeychainError('BAD_REQUEST', 'node is not a text', { field: 'node' });
 }

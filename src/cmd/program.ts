@@ -29,6 +29,7 @@ import { lease } from './verbs/lease-verbs.js';
 import { elect, lock } from './verbs/lock-verbs.js';
 import { log } from './verbs/log-verbs.js';
 import { move } from './verbs/move-verbs.js';
+import { quota } from './verbs/quota-verbs.js';
 import { get, ls } from './verbs/read-verbs.js';
 import { recover } from './verbs/recover-verb.js';
 import { snapshot } from './verbs/snapshot-verbs.js';
@@ -184,7 +185,7 @@ const commands: Readonly<Record<string, readonly CommandSpec[]>> = {
   'Keys:': [get, ls, history, watch, put, del, cas, incr, append, txn],
   'Leases and locks:': [lease, lock, elect],
   'Users and certificates:': [user, role, auth, certs, certSecrets],
-  'Backups and data:': [undo, compact, move, importVerb, exportVerb, snapshot, archive],
+  'Backups and data:': [undo, compact, quota, move, importVerb, exportVerb, snapshot, archive],
   'Cluster:': [status, wait, member, chain, recover, endpoint],
   'Diagnosis:': [top, trace, logLevel, log, check],
   'Separate processes:': [coordinator, node, proxy, cluster],

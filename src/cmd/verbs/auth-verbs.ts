@@ -205,7 +205,7 @@ export const auth = group('auth', 'Turn access control on or off.', [
   }),
 ]);
 
-async function done(change: Promise<void>, { output }: ClientFlags): Promise<void> {
+export async function done(change: Promise<void>, { output }: ClientFlags): Promise<void> {
   await change;
   print(output === 'json' ? '{}' : 'done');
 }
