@@ -117,6 +117,16 @@ groups:
           summary: "writes are refused for lack of space"
           description: "A disk is nearly full, or the quota is reached. Reads and deletions go on."
           runbook: docs/alerts.md#nospace
+      - alert: QuotaNearlyFull
+        # Only the head measures quotas, and the alert must outlast a failover.
+        expr: "max by (job, namespace, cluster) (keychaindb_prefix_quota_used_ratio) >= 0.8"
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "a prefix has used {{ $value | humanizePercentage }} of its quota"
+          description: "At the limit, new keys there are refused. `keychaindb quota ls` names the prefix."
+          runbook: docs/alerts.md#quotanearlyfull
       - alert: LagHigh
         expr: "keychaindb_lag_entries > 20000"
         for: 30s
@@ -139,7 +149,7 @@ groups:
       - alert: WritesSlow
         # The limit is --slow. Releases before 0.4.0 do not export it, and get its default.
         expr: >-
-          histogram_quantile(0.99, sum by (job, namespace, cluster, le) (rate(keychaindb_request_duration_seconds_bucket{role="proxy",verb=~"put|delete|txn|compact|grantLease|revokeLease|changeAuth|changeStandby|replay"}[2m])))
+          histogram_quantile(0.99, sum by (job, namespace, cluster, le) (rate(keychaindb_request_duration_seconds_bucket{role="proxy",verb=~"put|delete|txn|compact|grantLease|revokeLease|changeAuth|changeQuota|changeStandby|replay"}[2m])))
           > (max by (job, namespace, cluster) (keychaindb_slow_write_seconds)
             or 0.5 * group by (job, namespace, cluster) (keychaindb_request_duration_seconds_bucket{le="+Inf"}))
         for: 2m

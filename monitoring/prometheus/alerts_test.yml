@@ -455,6 +455,25 @@ tests:
               summary: s2 has 12.5% of its disk or quota left
               description: When nothing is left, writes that add data are refused.
               runbook: docs/alerts.md#spacelow
+  - name: a quota fills, and the head changes
+    interval: 1m
+    input_series:
+      - series: 'keychaindb_prefix_quota_used_ratio{id="s1"}'
+        values: "0.79 0.79 0.8 0 0"
+      - series: 'keychaindb_prefix_quota_used_ratio{id="s2"}'
+        values: "0 0 0 0.9 0.9"
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: QuotaNearlyFull
+        exp_alerts: []
+      - eval_time: 3m
+        alertname: QuotaNearlyFull
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations:
+              summary: a prefix has used 90% of its quota
+              description: At the limit, new keys there are refused. `keychaindb quota ls` names the prefix.
+              runbook: docs/alerts.md#quotanearlyfull
   - name: a healthy cluster hides no fault of another
     interval: 5s
     input_series:

@@ -1,5 +1,6 @@
 import { Standing } from '../gen/keychaindb/v1/coordinator.js';
 import type { StorageEngine } from '../log/engine/engine.js';
+import { fullnessOf } from '../model/operations/quota.js';
 import { servesIn } from '../model/view.js';
 import { type Metrics, type MetricTable, storageMetrics } from '../telemetry/metrics.js';
 import { hasReadLease } from './protocol/reads/read-lease.js';
@@ -125,6 +126,10 @@ const ofNode: MetricTable<Partial<NodeHandle>> = {
   chain_role: [
     '1 at the role that this node has in the chain.',
     (n) => n.tracing?.place && [{ labels: { chain_role: n.tracing.place.role }, value: 1 }],
+  ],
+  prefix_quota_used_ratio: [
+    'At the head: the used share of the fullest quota of a prefix, in keys or bytes. Otherwise 0.',
+    ({ fullestQuota: fullest }) => (fullest === undefined ? 0 : fullnessOf(fullest, fullest.quota)),
   ],
   object_cache_bytes: ['Approximate size of the value cache.', (n) => n.versions?.bytes ?? 0],
   object_cache_hits_total: [

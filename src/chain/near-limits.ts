@@ -6,6 +6,7 @@ import { AuthState, Role, User } from '../gen/keychaindb/v1/auth.js';
 import type { NearLimit, NearLimits } from '../gen/keychaindb/v1/coordinator.js';
 import { usersBytesMax } from '../model/auth/change.js';
 import { toState, type Users } from '../model/auth/users.js';
+import type { MeasuredScope } from './fullest-quota.js';
 import { formerKeys } from './ledger/leases.js';
 import type { Leases } from './ledger/ledger.js';
 import { leasesMax } from './protocol/limits.js';
@@ -26,6 +27,8 @@ export interface Usage {
   readonly users: Users;
   readonly keys: { readonly count: number; readonly max: number; sample(): Sample };
   readonly watches: { readonly count: number; keys(): Iterable<string> };
+  /** Only the head looks for it. */
+  readonly fullestQuota?: MeasuredScope | undefined;
 }
 
 export class LimitWatch {
@@ -44,11 +47,19 @@ export class LimitWatch {
 
 type Heaviest = Pick<NearLimit, 'heaviest' | 'heaviestShare'>;
 
-export function nearLimits({ leases, users, keys, watches }: Usage): readonly NearLimit[] {
+export function nearLimits(usage: Usage): readonly NearLimit[] {
+  const { leases, users, keys, watches, fullestQuota } = usage;
   const near = (name: string, used: number, max: number, find: () => Heaviest): NearLimit[] =>
     used < nearShare * max ? [] : [{ name, used, max, ...find() }];
   const { granted } = leases;
   const usersBytes = bytesOfUsers(users);
+  const ofQuota = ({ prefix, quota, keys, bytes }: MeasuredScope): NearLimit[] => {
+    const find = (): Heaviest => ({ heaviest: keyText(fromMapKey(prefix)), heaviestShare: 1 });
+    return [
+      ...near('quota-keys', keys, quota.maxKeys ?? Infinity, find),
+      ...near('quota-bytes', bytes, quota.maxBytes ?? Infinity, find),
+    ];
+  };
   return [
     ...near('leases', granted.size, leasesMax, () => {
       // A lease without a key counts for the key that it had.
@@ -62,6 +73,7 @@ export function nearLimits({ leases, users, keys, watches }: Usage): readonly Ne
     ...near('watches', watches.count, watchesMax, () =>
       heaviestPrefix(sampleOf(watches.keys(), watches.count, String), watches.count),
     ),
+    ...(fullestQuota === undefined ? [] : ofQuota(fullestQuota)),
   ];
 }
 

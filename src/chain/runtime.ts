@@ -23,6 +23,7 @@ import type { Acceptor, Channel, ChannelHandler } from '../rpc/streams/channel.j
 import type { Queue } from '../telemetry/metrics.js';
 import { ClusterClock } from './cluster-clock.js';
 import type { NodeContext, Removal } from './context.js';
+import type { MeasuredScope } from './fullest-quota.js';
 import { inspect, queuesOf } from './inspect.js';
 import { nodePipelines } from './pipelines.js';
 import { haveParted, step } from './protocol/core.js';
@@ -302,6 +303,11 @@ export class NodeHandle {
 
   get watches(): Watches {
     return this.#serving.watches;
+  }
+
+  /** Only a head has one. */
+  get fullestQuota(): MeasuredScope | undefined {
+    return this.#serving.fullestQuota.found;
   }
 
   get links(): Links {

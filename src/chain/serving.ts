@@ -17,8 +17,10 @@ import { validateOperation, verbOf } from '../model/operations/lookup.js';
 import { nodePolicy, OperationStream } from '../rpc/operation-stream.js';
 import type { Channel, ChannelHandler } from '../rpc/streams/channel.js';
 import type { NodeContext, SharedOptions } from './context.js';
+import { FullestQuota } from './fullest-quota.js';
 import { LimitWatch, sampleMax, type Usage } from './near-limits.js';
 import type { ChainEffect } from './protocol/inputs.js';
+import { viewAsHead } from './protocol/turn.js';
 import { indexBound } from './protocol/writes/space.js';
 import { type SenderOf, sendersAt } from './requests/authors.js';
 import { type Pending, PendingRequests, resultOf } from './requests/pending.js';
@@ -48,6 +50,7 @@ export class Serving {
   readonly reads: Reads;
   readonly writes: Writes;
   readonly watches: Watches;
+  readonly fullestQuota = new FullestQuota();
   readonly #context: NodeContext;
   readonly #options: ServingOptions;
   readonly #tickets: Tickets;
@@ -160,7 +163,10 @@ export class Serving {
     const { index } = versions;
     const max = indexBound(state, 'keysMax');
     const keys = { count: index.live.keys, max, sample: () => index.sample(sampleMax) };
-    return { leases, users, keys, watches: this.watches };
+    const { fullestQuota, watches } = this;
+    const revision = state.ledger.committedRevision;
+    fullestQuota.update({ index, revision, users: viewAsHead(state) === undefined ? {} : users });
+    return { leases, users, keys, watches, fullestQuota: fullestQuota.found };
   }
 
   /** Fails every request that waits with SHUTTING_DOWN. */

@@ -1,3 +1,4 @@
+import { bytesText, numberText } from '../../base/number-text.js';
 import { escaped } from '../../base/terminal-text.js';
 import type { NearLimit } from '../../gen/keychaindb/v1/coordinator.js';
 import {
@@ -65,7 +66,7 @@ export function limitProblems(situation: Situation): readonly Problem[] {
     isDown ? [] : (heard?.vitals?.nearLimits?.limits ?? []).map((limit) => ({ id, ...limit })),
   );
   reports.sort((a, b) => b.used / b.max - a.used / a.max);
-  return Object.entries(rows).flatMap(([name, { isOfNode, usage, refused, steps }]) => {
+  const ofCluster = Object.entries(rows).flatMap(([name, { isOfNode, usage, refused, steps }]) => {
     const limit = reports.find((each) => each.name === name);
     if (limit === undefined) return [];
     const { id, used, max } = limit;
@@ -74,6 +75,24 @@ export function limitProblems(situation: Situation): readonly Problem[] {
     const kind = used >= max ? 'limit-reached' : 'limit-near';
     return persistent(kind, isOfNode ? id : '', message, steps(situation));
   });
+  const ofQuota = reports.find(({ name }) => name.startsWith('quota-'));
+  return ofQuota === undefined ? ofCluster : [...ofCluster, quotaProblem(ofQuota, situation)];
+}
+
+function quotaProblem({ name, used, max, heaviest }: NearLimit, situation: Situation): Problem {
+  const usage =
+    name === 'quota-keys'
+      ? `${numberText(used)} of the ${numberText(max)} keys`
+      : `${bytesText(used)} of the ${bytesText(max)}`;
+  const effect = `${used >= max ? '' : 'at the limit, '}new keys there are refused`;
+  const message = `the prefix ${heaviest} has ${usage} that its quota allows; ${effect}`;
+  return persistent(used >= max ? 'quota-reached' : 'quota-near', '', message, [
+    step(
+      'see all quotas, then delete keys or raise the quota',
+      clientCommand(situation, ['quota', 'ls'], []),
+    ),
+    top(situation),
+  ]);
 }
 
 function heaviestOf({ name, heaviest, heaviestShare }: NearLimit): string {

@@ -200,6 +200,17 @@ const rows = {
     meaning:
       'Four fifths of the [limit](limits.md) of leases, keys, users or watches are used. The message names the heaviest prefix or role.',
   },
+  'quota-reached': {
+    severity: 'warning',
+    alert: 'QuotaNearlyFull',
+    meaning: 'A prefix has reached its [quota](quotas.md), and new keys there are refused.',
+  },
+  'quota-near': {
+    severity: 'warning',
+    alert: 'QuotaNearlyFull',
+    meaning:
+      'A prefix has used four fifths of its [quota](quotas.md). The message names the fullest one.',
+  },
   'archive-behind': {
     severity: 'warning',
     alert: 'ArchiveBehind',
