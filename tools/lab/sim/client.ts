@@ -23,6 +23,7 @@ export type Answer = Exclude<NonNullable<OperationResult['result']>, { readonly 
 const timeoutMs = 8_000;
 /** Unanswered requests that a client id may have. */
 const span = 8;
+const lacksRoom: readonly string[] = ['DISK_FULL', 'QUOTA_EXCEEDED'];
 
 /** A client with the real retry code. The network between the client and a proxy delays, loses and doubles its calls. */
 export class SimClient {
@@ -143,7 +144,7 @@ export class SimClient {
         }
         // A refusal for lack of space leaves no outcome, so it speaks for one copy only: the other one may still run.
         const answer = (result: AttemptResult<Answer>): void => {
-          const isFull = result.type === 'refused' && result.error.reason === 'DISK_FULL';
+          const isFull = result.type === 'refused' && lacksRoom.includes(result.error.reason);
           later(isFull && isDoubled ? { type: 'lost' } : result);
         };
         const isDoubled = random.chance(0.03);

@@ -1,6 +1,7 @@
 import { SeededRandom } from '../base/seeded-random.js';
 import type { SimCluster } from './cluster.js';
 import { LeaseHolders } from './lease-holders.js';
+import { Tenants } from './tenants.js';
 import { Watchers } from './watchers.js';
 import { Workload } from './workload.js';
 
@@ -11,6 +12,8 @@ export interface Load {
   readonly watchers: number;
   /** Clients that hold leases. */
   readonly leaseHolders: number;
+  /** Further clients write into prefixes with quotas. */
+  readonly hasQuotas?: boolean;
   /** Mean milliseconds between a client's operations. */
   readonly pauseMs: number;
   readonly workloadSeed: number;
@@ -24,6 +27,7 @@ export class Clients {
   readonly #random: SeededRandom;
   #watchers: Watchers | undefined;
   #holders: LeaseHolders | undefined;
+  #tenants: Tenants | undefined;
 
   constructor(cluster: SimCluster, load: Load) {
     this.#cluster = cluster;
@@ -40,12 +44,21 @@ export class Clients {
     this.workload.start(clients, pauseMs, true);
     this.#watchers.start(watchers, this.workload.keys);
     this.#holders.start(leaseHolders);
+    if (this.#load.hasQuotas === true) {
+      this.#tenants = new Tenants(this.#cluster, this.workload.recorder);
+      this.#tenants.start(this.#random.fork());
+    }
     this.#cluster.checkers.add(this.#check);
   }
 
   readonly #check = (): void => {
     this.#holders?.look();
-    const failure = this.workload.failure ?? this.#watchers?.failure ?? this.#holders?.failure;
+    this.#tenants?.look();
+    const failure =
+      this.workload.failure ??
+      this.#watchers?.failure ??
+      this.#holders?.failure ??
+      this.#tenants?.failure;
     if (failure !== undefined) throw failure;
   };
 
@@ -53,7 +66,9 @@ export class Clients {
   async stop(): Promise<void> {
     this.workload.stop();
     this.#holders?.stop();
-    const isIdle = (): boolean => this.workload.isIdle && this.#holders?.isIdle !== false;
+    this.#tenants?.stop();
+    const isIdle = (): boolean =>
+      [this.workload, this.#holders, this.#tenants].every((each) => each?.isIdle !== false);
     await this.#cluster.until('clients end', isIdle);
   }
 
@@ -82,6 +97,7 @@ export class Clients {
   abandon(): void {
     this.workload.stop();
     this.#holders?.stop();
+    this.#tenants?.stop();
     this.#watchers?.close();
     this.#cluster.checkers.delete(this.#check);
     this.#cluster.answers.floors.clear();

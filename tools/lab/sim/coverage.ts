@@ -77,6 +77,8 @@ export const mustMeet = [
   'lease kept alive',
   'lease expired',
   'lease revoked',
+  'refused by a quota',
+  'usage measured',
   'read through etcd',
   'written through etcd',
   'lock held',

@@ -89,7 +89,7 @@ export class Ghost {
   decided: View | undefined;
   readonly #views = new Map<number, string>();
   /** "generation/index" → the entry: created once. */
-  readonly #created = new Map<string, GhostEntry>();
+  readonly created = new Map<string, GhostEntry>();
   /** "id/incarnation@epoch" of every activation. */
   readonly #activated = new Set<string>();
   readonly #coverage: Coverage;
@@ -280,14 +280,14 @@ export class Ghost {
       });
       const ghost = ghostOf(entry);
       const name = `${entry.generation}/${entry.index}`;
-      const before = this.#created.get(name);
+      const before = this.created.get(name);
       check(
         before === undefined || sameGhost(before, ghost),
         'invariant 7',
         'each (epoch, index) is created once',
         { id, name, before, ghost },
       );
-      this.#created.set(name, ghost);
+      this.created.set(name, ghost);
       entries.push(ghost);
     }
   }

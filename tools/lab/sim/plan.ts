@@ -71,6 +71,7 @@ function variedPlanOf(seed: number, faultsMs: number, topology?: Topology): Plan
     isTraced: seed % 4 === 3,
     hasTinyBudget: seed % 7 === 5,
     hasBlobs: seed % 3 === 2,
+    hasQuotas: seed % 5 < 2,
     // In one run in four nodes forget clients that may still try again: these must be refused, and nothing runs twice.
     sessionSilenceMs: seed % 4 === 1 ? 1_000 : undefined,
   };

@@ -20,6 +20,12 @@ const shortLog = {
 };
 const spares = { nodes: 2, watchers: 3, spares: { count: 4, length: 2, zones: [] } };
 
+const limited: Recipe = {
+  hasQuotas: true,
+  isMixed: false,
+  kinds: ['operator reorders', 'isolate'],
+};
+
 function drilled(name: LayoutName, ...drills: readonly Drill[]): Recipe {
   return { layout: layouts[name], drills, faultsMs: 0 };
 }
@@ -70,6 +76,8 @@ const recipes: Partial<Record<Met, Recipe>> = {
   'last of a chain served alone': { ...roles, kinds: ['two die'] },
   'disk error': { kinds: ['disk fails'] },
   'session expired': { sessionSilenceMs: 1_000, pauseMs: 400, clients: 6 },
+  'refused by a quota': limited,
+  'usage measured': limited,
   'traced write': { isTraced: true },
   'response waited for memory': { ...roles, ...contention, hasTinyBudget: true },
   drained: { kinds: ['operator drains'] },

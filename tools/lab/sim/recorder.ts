@@ -20,6 +20,9 @@ import type { SimCluster } from './cluster.js';
 /** Reasons after which a write may have been applied. With CORRUPT and INTERNAL the server doesn't know the outcome either. */
 const unknownReasons: readonly string[] = ['OUTCOME_UNKNOWN', 'CORRUPT', 'INTERNAL', 'COMPACTED'];
 
+/** Refusals whose cause may be gone when a late copy of the write arrives. */
+const passingReasons: readonly string[] = ['NOT_SERVING', 'QUOTA_EXCEEDED'];
+
 export interface AskedRead {
   /** Only this node may answer; '': any. */
   readonly node?: string;
@@ -41,11 +44,15 @@ export class Recorder {
     this.#cluster = cluster;
   }
 
-  /** Puts, deletes or runs `transaction`, as `asked` says; true: the outcome is known. */
+  /**
+   * Puts, deletes or runs `transaction`, as `asked` says; true: the outcome is known.
+   * @param failed is called with the error that the client gets
+   */
   async write(
     client: SimClient,
     transaction: Transaction,
     asked: (request: RequestId) => Asked,
+    failed?: (error: KeychainError) => void,
   ): Promise<boolean> {
     const { schedule, coverage } = this.#cluster;
     const requests: string[] = [];
@@ -67,7 +74,9 @@ export class Recorder {
       return true;
     } catch (error) {
       if (!(error instanceof KeychainError)) throw error;
-      const isOpen = error.reason === 'NOT_SERVING' && client.hasLateCopy(requests.at(-1) ?? '');
+      failed?.(error);
+      const isOpen =
+        passingReasons.includes(error.reason) && client.hasLateCopy(requests.at(-1) ?? '');
       if (isOpen || unknownReasons.includes(error.reason)) {
         this.operations.push(operation);
         return false;

@@ -263,6 +263,42 @@ export const simulated: readonly Mutant[] = [
     ],
   },
   {
+    name: 'a head measures a prefix without its staged writes',
+    rule: 'Q3',
+    hunt: 'provoke: refused by a quota',
+    edits: [
+      {
+        file: 'chain/protocol/writes/quota-check.ts',
+        find: 'this.#state.ledger.dirty.keys(), ',
+        put: '',
+      },
+    ],
+  },
+  {
+    name: 'a head refuses by its charges, without measuring again',
+    rule: 'Q3',
+    hunt: 'provoke: refused by a quota',
+    edits: [
+      {
+        file: 'chain/protocol/writes/quota-check.ts',
+        find: 'if (charged?.round !== credits.round)',
+        put: 'if (charged === undefined)',
+      },
+    ],
+  },
+  {
+    name: 'new keys get the margin of existing ones',
+    rule: 'Q4',
+    hunt: 'provoke: refused by a quota',
+    edits: [
+      {
+        file: 'chain/protocol/writes/quota-limits.ts',
+        find: 'addsKeys ? maxBytes : Math.floor',
+        put: 'Math.floor',
+      },
+    ],
+  },
+  {
     name: 'the space alarm never ends',
     rule: 'R31',
     hunt: 'simulate: fillsAndEmpties',
