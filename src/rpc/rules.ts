@@ -176,6 +176,7 @@ const rules: ReadonlyMap<string, Rule> = new Map([
   rule(KVService.getLease, forData),
   rule(KVService.listLeases, forData),
   rule(KVService.login, forData),
+  rule(KVService.logout, forData),
   rule(KVService.getSalt, forData),
   rule(KVService.getAuth, forData),
   rule(KVService.changeAuth, forData),

@@ -31,6 +31,13 @@ export const authRoutes: readonly ApiRoute[] = [
       return json(`{"token":"${token}","expiresAt":"${expiresAt}","served":${servedJson(served)}}`);
     },
   }),
+  route('POST', '/v1/logout', {
+    says: 'Revoke the token of this request',
+    answer: anyObject,
+    async run(request) {
+      return json(putJson(await request.run('logout', { request: request.requestId })));
+    },
+  }),
   route('GET', '/v1/auth', {
     says: 'Show users, roles and permissions',
     query: partial({ local: flag }),

@@ -21,11 +21,14 @@ export function decideChange(users: Users, change: UsersChange): Changed | Keych
   if (changed instanceof KeychainError) return changed;
   const grows = changed.users !== undefined || changed.roles !== undefined;
   if (!grows) return changed;
-  const after = afterChange(users, recordOf(users, changed, 0));
-  const bytes = encoded(AuthState, toState(after)).byteLength;
+  const bytes = bytesAfter(users, changed);
   if (bytes <= usersBytesMax) return changed;
   const message = `all users and roles would have ${bytes} bytes and the limit is ${usersBytesMax}; nothing was applied`;
   return new KeychainError('REQUEST_TOO_LARGE', message);
+}
+
+export function bytesAfter(users: Users, changed: Changed): number {
+  return encoded(AuthState, toState(afterChange(users, recordOf(users, changed, 0)))).byteLength;
 }
 
 export function recordOf(users: Users, changed: Changed, fingerprint: number): AuthChanged {
@@ -53,7 +56,8 @@ function decide(state: Users, change: UsersChange): Changed | KeychainError {
     case 'setPassword': {
       const { name, password } = change.value;
       const user = users.get(name);
-      return user ? { users: [{ ...user, password: password?.hash, since }] } : noSuchUser(name);
+      if (user === undefined) return noSuchUser(name);
+      return { users: [{ name, password: password?.hash, since, roles: user.roles }] };
     }
     case 'grantRole':
       return grantRole(state, change.value.user, change.value.role);

@@ -3,7 +3,7 @@ import { KeychainError } from '../../base/errors.js';
 import type { TokenUse } from '../../gen/keychaindb/v1/chain.js';
 import type { Claim } from './claim.js';
 import type { Needs } from './need.js';
-import { readToken, type Ticket, whyExpired, whyVoid } from './token.js';
+import { idOf, readToken, type Ticket, whyExpired, whyVoid } from './token.js';
 import type { Users } from './users.js';
 
 /** Tokens that are remembered: a signature takes longer to check than a read. */
@@ -105,7 +105,7 @@ export class Tickets {
     if (found !== undefined) return found;
     const ticket = readToken(users, token);
     if (ticket instanceof KeychainError) return ticket;
-    const known = { id: `${ticket.expiresAt}.${ticket.since}.${ticket.user}`, ticket };
+    const known = { id: idOf(ticket), ticket };
     this.#known.set(token, known);
     return known;
   }

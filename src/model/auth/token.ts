@@ -24,6 +24,11 @@ export function tokenOf(
   return `${content}.${signatureOf(tokenKey, content)}`;
 }
 
+/** Names a token in the table of prolonged tokens (R29). */
+export function idOf({ expiresAt, since, user }: Ticket): string {
+  return `${expiresAt}.${since}.${user}`;
+}
+
 function signatureOf(key: Uint8Array, content: string): string {
   return createHmac('sha256', key).update(content).digest('base64url');
 }
@@ -68,10 +73,14 @@ export function userIn(token: string | undefined): string {
 }
 
 /** Why the holder of a token is no user now. */
-export function whyVoid({ users }: Users, { user, since }: Ticket): KeychainError | undefined {
-  if (users.get(user)?.since === since) return undefined;
-  const message = `user ${user} was removed, or has another password, since this token was made: log in again`;
-  return new KeychainError('TOKEN_REVOKED', message);
+export function whyVoid({ users }: Users, ticket: Ticket): KeychainError | undefined {
+  const user = users.get(ticket.user);
+  if (user?.since !== ticket.since) {
+    const message = `user ${ticket.user} was removed, or has another password, or all its tokens were revoked since this token was made: log in again`;
+    return new KeychainError('TOKEN_REVOKED', message);
+  }
+  if (user.revoked?.expiresAt.includes(ticket.expiresAt) !== true) return undefined;
+  return new KeychainError('TOKEN_REVOKED', 'this token was logged out: log in again');
 }
 
 export function whyExpired(

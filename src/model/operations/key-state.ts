@@ -1,4 +1,6 @@
 import type { DeleteRecord } from '../../gen/keychaindb/v1/log.js';
+import type { Claim } from '../auth/claim.js';
+import type { TokenTimes } from '../auth/logouts.js';
 import type { Users } from '../auth/users.js';
 import { isIn, type NameRange, without } from './key-range.js';
 import type { KeyValue } from './key-value.js';
@@ -124,6 +126,9 @@ export interface Found {
   readonly leases?: FoundLeases;
   /** All users after all entries before. Absent: as for leases. */
   readonly users?: Users;
+  /** Absent: as for leases, or the cluster needs no users. */
+  readonly claim?: Claim | undefined;
+  readonly tokens?: TokenTimes;
   /** Where history begins after all entries before (R20). */
   readonly historyFrom?: () => number;
 }

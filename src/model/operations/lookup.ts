@@ -26,6 +26,7 @@ import {
 } from './limits.js';
 import { listQuotas } from './list-quotas.js';
 import { getSalt, login } from './login.js';
+import { logout } from './logout.js';
 import type {
   Answer,
   AnyOperation,
@@ -67,6 +68,7 @@ const operations: {
   getAuth,
   getSalt,
   login,
+  logout,
   usage,
   changeQuota,
   listQuotas,

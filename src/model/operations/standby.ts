@@ -38,6 +38,7 @@ const writesOfStandby: ReadonlySet<Verb> = new Set([
   'changeStandby',
   'changeAuth',
   'changeQuota',
+  'logout',
 ]);
 
 /** The reads whose answer would be stale at a standby. */

@@ -11,7 +11,13 @@ import { certifiedUser } from '../../rpc/certified-user.js';
 import type { AuditLog } from '../../telemetry/audit-log.js';
 import { keysText } from '../../telemetry/write-spans.js';
 
-const verbsOfWork: ReadonlySet<Verb> = new Set(['login', 'changeAuth', 'changeQuota', 'compact']);
+const verbsOfWork: ReadonlySet<Verb> = new Set([
+  'login',
+  'logout',
+  'changeAuth',
+  'changeQuota',
+  'compact',
+]);
 
 /** Picks the answers that belong into the audit log: logins, refused calls, and the work of operators. */
 export class Audit {

@@ -150,12 +150,13 @@ class Run implements FuzzReport {
     const { name, generate } = this.#untried.pop() ?? random.pick(this.#weighted);
     const generated = generate(new Values(random, known));
     // Root may turn authentication off, which would end all logins. 5a00 is that change in Protobuf.
-    const mayDisable =
-      /auth|session/i.test(name) &&
-      /disable|5a00|[\da-f]{600}/i.test(name + inspect(generated.input, { maxStringLength: null }));
-    const callers = this.#cluster.callers.filter(
-      (each) => !(mayDisable && each.name.startsWith('root')),
-    );
+    const text = /auth|session|logout/i.test(name)
+      ? name + inspect(generated.input, { maxStringLength: null })
+      : '';
+    const mayDisable = /disable|5a00|[\da-f]{600}/i.test(text);
+    // A logout would end the login of any caller.
+    const spared = /logout/i.test(text) ? /^(?!nobody)/ : mayDisable ? /^root/ : undefined;
+    const callers = this.#cluster.callers.filter((each) => spared?.test(each.name) !== true);
     return { ...generated, name, caller: random.pick(callers) };
   }
 

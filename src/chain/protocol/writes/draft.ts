@@ -8,6 +8,7 @@ import {
   type Version,
 } from '../../../gen/keychaindb/v1/log.js';
 import { encodeBlock, payloadChecksum } from '../../../log/block.js';
+import type { TokenTimes } from '../../../model/auth/logouts.js';
 import { type NameRange, namesOf } from '../../../model/operations/key-range.js';
 import {
   ChangedState,
@@ -27,7 +28,7 @@ import { standbyTakes } from '../../../model/operations/standby.js';
 import { objectOf, outcomeOf } from '../../ledger/fold.js';
 import { foundLeases } from '../../ledger/leases.js';
 import { type Ledger, stagedVersionsOf } from '../../ledger/ledger.js';
-import type { Stamp } from '../../ledger/log-time.js';
+import { type Stamp, wallOf } from '../../ledger/log-time.js';
 import { historyFromAfter } from '../compaction/history.js';
 import { hasDoubts, reportingState, whyWriteInDoubt } from '../divergence/doubts.js';
 import { noteLeasesOf, whyNoRoom } from '../expiry/leases.js';
@@ -59,6 +60,7 @@ export class Draft {
   #deleted: NameRange[] = [];
   readonly #staged: Written;
   readonly #leases: FoundLeases;
+  readonly #tokens: TokenTimes;
   /** The newest beginning of history that this block names; 0: it names none. */
   #compacted = 0;
   /** Of the data after the newest entry (R19). */
@@ -72,6 +74,7 @@ export class Draft {
     this.#now = now;
     this.#revision = state.ledger.revision;
     this.#leases = foundLeases(state.ledger, state.active?.epoch ?? 0);
+    this.#tokens = { prolonged: state.ledger.tokens, wall: wallOf(stamp) };
     this.#staged = stagedWrites(state.ledger);
   }
 
@@ -102,7 +105,14 @@ export class Draft {
     const staged = new ChangedState(stored, this.#staged, ledger.deletions);
     const keys = new ChangedState(staged, this.#written, this.#deleted);
     const { users } = ledger;
-    const found = { keys, leases: this.#leases, users, historyFrom: this.#historyFrom };
+    const found = {
+      keys,
+      leases: this.#leases,
+      users,
+      claim: write.claim,
+      tokens: this.#tokens,
+      historyFrom: this.#historyFrom,
+    };
     const next = this.#revision + 1;
     const doubts: Refusal[] = [];
     const read = hasDoubts(this.#state) ? this.#doubting(found, write, doubts) : found;

@@ -120,6 +120,13 @@ export interface User {
   /** AuthState.revision of the change that added the user, or set the password: older tokens don't count any more. */
   readonly since: number;
   readonly roles: readonly string[];
+  /** Absent: no token of this `since` was logged out. */
+  readonly revoked?: RevokedTokens | undefined;
+}
+
+export interface RevokedTokens {
+  /** The time that each token names. It tells the tokens of one user apart. */
+  readonly expiresAt: readonly number[];
 }
 
 export interface Role {
@@ -770,7 +777,7 @@ export const StandbyLag: MessageFns<StandbyLag> = {
 };
 
 function createBaseUser(): User {
-  return { name: "", password: undefined, since: 0, roles: [] };
+  return { name: "", password: undefined, since: 0, roles: [], revoked: undefined };
 }
 
 export const User: MessageFns<User> = {
@@ -786,6 +793,9 @@ export const User: MessageFns<User> = {
     }
     for (const v of message.roles) {
       writer.string(34, v!);
+    }
+    if (message.revoked !== undefined) {
+      RevokedTokens.encode(message.revoked, writer.fork(42)).join();
     }
     return writer;
   },
@@ -834,6 +844,74 @@ export const User: MessageFns<User> = {
 
             reader.countItem(); message.roles.push(reader.string());
             continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.revoked = RevokedTokens.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseRevokedTokens(): RevokedTokens {
+  return { expiresAt: [] };
+}
+
+export const RevokedTokens: MessageFns<RevokedTokens> = {
+  encode(message: RevokedTokens, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.expiresAt.length !== 0) {
+      writer.fork(10);
+      for (const v of message.expiresAt) {
+        writer.uint64(0, v);
+      }
+      writer.join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RevokedTokens {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRevokedTokens() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag === 8) {
+              reader.countItem(); message.expiresAt.push(reader.uint64Number());
+
+              continue;
+            }
+
+            if (tag === 10) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                reader.countItem(); message.expiresAt.push(reader.uint64Number());
+              }
+
+              continue;
+            }
+
+            break;
           }
         }
         if ((tag & 7) === 4 || tag === 0) {

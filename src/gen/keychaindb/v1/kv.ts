@@ -734,6 +734,16 @@ export interface LoginResponse {
   readonly served: Served | undefined;
 }
 
+export interface LogoutRequest {
+  readonly request: RequestId | undefined;
+}
+
+export interface LogoutResponse {
+  /** Of the data. */
+  readonly revision: number;
+  readonly served: Served | undefined;
+}
+
 /** A folder is the part of a key up to and with the next slash after the prefix. The caller must be allowed to read the whole prefix. */
 export interface UsageRequest {
   /** Empty: all keys. */
@@ -887,6 +897,7 @@ export interface Operation {
     | { readonly $case: "usage"; readonly value: UsageRequest }
     | { readonly $case: "changeQuota"; readonly value: ChangeQuotaRequest }
     | { readonly $case: "listQuotas"; readonly value: ListQuotasRequest }
+    | { readonly $case: "logout"; readonly value: LogoutRequest }
     | { readonly $case: "replay"; readonly value: ReplayRequest }
     | { readonly $case: "changeStandby"; readonly value: ChangeStandbyRequest }
     | undefined;
@@ -944,6 +955,7 @@ export interface OperationResult {
     | { readonly $case: "usage"; readonly value: UsageResponse }
     | { readonly $case: "changeQuota"; readonly value: ChangeQuotaResponse }
     | { readonly $case: "listQuotas"; readonly value: ListQuotasResponse }
+    | { readonly $case: "logout"; readonly value: LogoutResponse }
     | { readonly $case: "replay"; readonly value: ReplayResponse }
     | { readonly $case: "changeStandby"; readonly value: ChangeStandbyResponse }
     | undefined;
@@ -6202,6 +6214,109 @@ export const LoginResponse: MessageFns<LoginResponse> = {
   },
 };
 
+function createBaseLogoutRequest(): LogoutRequest {
+  return { request: undefined };
+}
+
+export const LogoutRequest: MessageFns<LogoutRequest> = {
+  encode(message: LogoutRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.request !== undefined) {
+      RequestId.encode(message.request, writer.fork(114)).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LogoutRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLogoutRequest() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 14: {
+            if (tag !== 114) {
+              break;
+            }
+
+            message.request = RequestId.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseLogoutResponse(): LogoutResponse {
+  return { revision: 0, served: undefined };
+}
+
+export const LogoutResponse: MessageFns<LogoutResponse> = {
+  encode(message: LogoutResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.revision !== 0) {
+      writer.uint64(8, message.revision);
+    }
+    if (message.served !== undefined) {
+      Served.encode(message.served, writer.fork(122)).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LogoutResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLogoutResponse() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.revision = reader.uint64Number();
+            continue;
+          }
+          case 15: {
+            if (tag !== 122) {
+              break;
+            }
+
+            message.served = Served.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 function createBaseUsageRequest(): UsageRequest {
   return { prefix: noBytes, limit: 0, node: "", local: false };
 }
@@ -7274,6 +7389,9 @@ export const Operation: MessageFns<Operation> = {
       case "listQuotas":
         ListQuotasRequest.encode(message.operation.value, writer.fork(266)).join();
         break;
+      case "logout":
+        LogoutRequest.encode(message.operation.value, writer.fork(274)).join();
+        break;
       case "replay":
         ReplayRequest.encode(message.operation.value, writer.fork(482)).join();
         break;
@@ -7504,6 +7622,14 @@ export const Operation: MessageFns<Operation> = {
             message.operation = { $case: "listQuotas", value: ListQuotasRequest.decode(reader, reader.uint32()) };
             continue;
           }
+          case 34: {
+            if (tag !== 274) {
+              break;
+            }
+
+            message.operation = { $case: "logout", value: LogoutRequest.decode(reader, reader.uint32()) };
+            continue;
+          }
           case 60: {
             if (tag !== 482) {
               break;
@@ -7714,6 +7840,9 @@ export const OperationResult: MessageFns<OperationResult> = {
         break;
       case "listQuotas":
         ListQuotasResponse.encode(message.result.value, writer.fork(266)).join();
+        break;
+      case "logout":
+        LogoutResponse.encode(message.result.value, writer.fork(274)).join();
         break;
       case "replay":
         ReplayResponse.encode(message.result.value, writer.fork(482)).join();
@@ -7936,6 +8065,14 @@ export const OperationResult: MessageFns<OperationResult> = {
             }
 
             message.result = { $case: "listQuotas", value: ListQuotasResponse.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 34: {
+            if (tag !== 274) {
+              break;
+            }
+
+            message.result = { $case: "logout", value: LogoutResponse.decode(reader, reader.uint32()) };
             continue;
           }
           case 60: {
@@ -8382,6 +8519,16 @@ export const KVService = {
     responseSerialize: (value: LoginResponse): Buffer => encoded(LoginResponse, value),
     responseDeserialize: (value: Buffer): LoginResponse => LoginResponse.decode(value),
   },
+  /** Revokes the token of the call. */
+  logout: {
+    path: "/keychaindb.v1.KV/Logout" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: LogoutRequest): Buffer => encoded(LogoutRequest, value),
+    requestDeserialize: (value: Buffer): LogoutRequest => LogoutRequest.decode(value),
+    responseSerialize: (value: LogoutResponse): Buffer => encoded(LogoutResponse, value),
+    responseDeserialize: (value: Buffer): LogoutResponse => LogoutResponse.decode(value),
+  },
   /** The keys and bytes of a prefix, and of its largest folders. */
   usage: {
     path: "/keychaindb.v1.KV/Usage" as const,
@@ -8463,6 +8610,8 @@ export interface KVServer extends UntypedServiceImplementation {
   /** The first part of a login, which proxies do for their clients. */
   getSalt: handleUnaryCall<GetSaltRequest, GetSaltResponse>;
   login: handleUnaryCall<LoginRequest, LoginResponse>;
+  /** Revokes the token of the call. */
+  logout: handleUnaryCall<LogoutRequest, LogoutResponse>;
   /** The keys and bytes of a prefix, and of its largest folders. */
   usage: handleUnaryCall<UsageRequest, UsageResponse>;
   /** Both need the role root. */
@@ -8711,6 +8860,22 @@ export interface KVClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: LoginResponse) => void,
+  ): ClientUnaryCall;
+  /** Revokes the token of the call. */
+  logout(
+    request: LogoutRequest,
+    callback: (error: ServiceError | null, response: LogoutResponse) => void,
+  ): ClientUnaryCall;
+  logout(
+    request: LogoutRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: LogoutResponse) => void,
+  ): ClientUnaryCall;
+  logout(
+    request: LogoutRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: LogoutResponse) => void,
   ): ClientUnaryCall;
   /** The keys and bytes of a prefix, and of its largest folders. */
   usage(
