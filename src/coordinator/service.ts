@@ -5,6 +5,12 @@ import { CoordinatorService } from '../gen/keychaindb/v1/coordinator.js';
 import type { Handshake } from '../rpc/handshake.js';
 import { type Definition, type Method, stream, unary } from '../rpc/method.js';
 import { repeatingViews } from '../rpc/streams/view-streams.js';
+import {
+  type ViewChange,
+  type ViewChanges,
+  viewChangeMethods,
+  viewChanges,
+} from '../rpc/view-changes.js';
 import type { RequestMeter } from '../telemetry/request-meter.js';
 import type { Copies } from './copies.js';
 import type { CoordinatorGroup } from './group.js';
@@ -33,6 +39,9 @@ export function coordinatorMethods(parts: CoordinatorParts): readonly Method[] {
     definition: Definition<Request, object>,
     run: (request: Request, timeoutMs: number) => Promise<void>,
   ): Method => counted(definition, (request, ms) => run(request, ms).then(() => ({})));
+  const changes: ViewChanges = operator;
+  const viewChange = <Name extends ViewChange>(name: Name): Method =>
+    change(viewChangeMethods[name], (request, ms) => changes[name](request, ms));
   const views = repeatingViews((channel) => coordinator.acceptWatch(channel), {
     clock,
     silenceMs: timing.detectionMs,
@@ -44,21 +53,11 @@ export function coordinatorMethods(parts: CoordinatorParts): readonly Method[] {
       if (!stale) await group.settleReads(ms);
       return { view: coordinator.members() };
     }),
-    change(service.addMember, (request, ms) => operator.addMember(request, ms)),
     counted(service.removeMember, async (request, ms) => {
       await removeServer({ operator, group, clock }, request, ms);
       return { isComplete: true };
     }),
-    change(service.readmitMember, (request, ms) => operator.readmitMember(request, ms)),
-    change(service.drainMember, (request, ms) => operator.drainMember(request, ms)),
-    change(service.reorderChain, (request, ms) => operator.reorderChain(request, ms)),
-    change(service.recoverChain, (request, ms) => operator.recoverChain(request, ms)),
-    change(service.chooseCopy, (request, ms) => operator.chooseCopy(request, ms)),
-    change(service.setChainLength, (request, ms) => operator.setChainLength(request, ms)),
-    change(service.setMinCopies, (request, ms) => operator.setMinCopies(request, ms)),
-    change(service.setChainZones, (request, ms) => operator.setChainZones(request, ms)),
-    change(service.addWitness, (request, ms) => operator.addWitness(request, ms)),
-    change(service.changeEtcdMember, (request, ms) => operator.changeEtcdMember(request, ms)),
+    ...viewChanges.map(viewChange),
     change(service.joinCluster, ({ id, address }, ms) => group.join(id, address, ms)),
     change(service.removeFromCluster, ({ id }, ms) => group.remove(id, ms)),
     counted(service.transferLeadership, async ({ id }, ms) => ({

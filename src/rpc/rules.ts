@@ -9,6 +9,7 @@ import { RecoveryService } from '../gen/keychaindb/v1/recovery.js';
 import { ServerService } from '../gen/keychaindb/v1/server.js';
 import { TelemetryService } from '../gen/keychaindb/v1/telemetry.js';
 import type { CertifiedRole } from './identity.js';
+import { viewChanges } from './view-changes.js';
 
 /** The callers of a method, and the name that the messages of a stream must carry. */
 export interface Rule {
@@ -42,9 +43,11 @@ interface Parts<Up, Down> extends Omit<Rule, 'callerIn' | 'answererIn' | 'answer
   readonly answererIn?: (message: Down) => string | undefined;
 }
 
+const answerersDefault: readonly CertifiedRole[] = ['coordinator', 'proxy'];
+
 function rule<Up, Down>(
   { path }: MethodDefinition<Up, Down>,
-  { answerers = ['coordinator', 'proxy'], ...parts }: Parts<Up, Down>,
+  { answerers = answerersDefault, ...parts }: Parts<Up, Down>,
 ): readonly [string, Rule] {
   // The types meet again at the method, which has one pair of types.
   return [path, { ...(parts as Omit<Rule, 'answerers'>), answerers }];
@@ -97,6 +100,8 @@ const forKeys = {
   isKeyless: true,
 } as const;
 
+const ofViewChanges: Rule = { ...forOperators, answerers: answerersDefault };
+
 /** One rule for each call of our own services. A call without a rule is refused (test/rpc/access.test.ts). */
 const rules: ReadonlyMap<string, Rule> = new Map([
   rule(ChainService.follow, betweenNodes),
@@ -134,19 +139,10 @@ const rules: ReadonlyMap<string, Rule> = new Map([
   rule(CoordinatorService.chainStatus, forStatus),
   rule(CoordinatorService.clusterStatus, forStatus),
   rule(CoordinatorService.snapshotCluster, forOperators),
-  rule(CoordinatorService.addMember, forOperators),
   rule(CoordinatorService.removeMember, forOperators),
-  rule(CoordinatorService.readmitMember, forOperators),
-  // A node that ends leaves the chain first.
+  ...viewChanges.map((name) => [CoordinatorService[name].path, ofViewChanges] as const),
+  // This replaces the rule above: a node that ends leaves the chain first.
   rule(CoordinatorService.drainMember, { ...forOperators, ofNode: ({ id }) => id }),
-  rule(CoordinatorService.reorderChain, forOperators),
-  rule(CoordinatorService.recoverChain, forOperators),
-  rule(CoordinatorService.chooseCopy, forOperators),
-  rule(CoordinatorService.setChainLength, forOperators),
-  rule(CoordinatorService.setMinCopies, forOperators),
-  rule(CoordinatorService.setChainZones, forOperators),
-  rule(CoordinatorService.addWitness, forOperators),
-  rule(CoordinatorService.changeEtcdMember, forOperators),
   rule(CoordinatorService.joinCluster, forOperators),
   rule(CoordinatorService.removeFromCluster, forOperators),
   rule(CoordinatorService.transferLeadership, forOperators),

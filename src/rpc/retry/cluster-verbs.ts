@@ -5,6 +5,12 @@ import { CoordinatorService, type View } from '../../gen/keychaindb/v1/coordinat
 import { clusterHeader } from '../guard.js';
 import type { Definition } from '../method.js';
 import { type Network, TransportError } from '../network.js';
+import {
+  type ViewChange,
+  type ViewChanges,
+  viewChangeMethods,
+  viewChanges,
+} from '../view-changes.js';
 import { meanings } from './retry.js';
 
 export type ClusterVerbs = ReturnType<typeof retriedVerbs>;
@@ -45,7 +51,10 @@ export function retriedVerbs(options: ClusterVerbsOptions) {
     async (request: Request, timeoutMs: number): Promise<void> => {
       await call(method, request, timeoutMs);
     };
+  const changeOf = <Name extends ViewChange>(name: Name) => [name, change(viewChangeMethods[name])];
+  const changes: ViewChanges = Object.fromEntries(viewChanges.map(changeOf));
   return {
+    ...changes,
     /** Any unary method of the coordinators. */
     call,
     /**
@@ -61,7 +70,6 @@ export function retriedVerbs(options: ClusterVerbsOptions) {
     status: (timeoutMs: number, local = false) => call(service.clusterStatus, { local }, timeoutMs),
     /** The status that the nodes report of themselves. */
     chainStatus: (timeoutMs: number) => call(service.chainStatus, {}, timeoutMs),
-    addMember: change(service.addMember),
     removeMember: change(service.removeMember),
     /** As `removeMember`, for a caller that counts on the end of the vote. */
     async removeServer(id: string, timeoutMs: number): Promise<void> {
@@ -70,16 +78,6 @@ export function retriedVerbs(options: ClusterVerbsOptions) {
       const message = `a server of 0.6.0 has removed the node ${id}, but not its vote: ask again at an upgraded server`;
       throw new KeychainError('OUTCOME_UNKNOWN', message);
     },
-    readmitMember: change(service.readmitMember),
-    drainMember: change(service.drainMember),
-    reorderChain: change(service.reorderChain),
-    recoverChain: change(service.recoverChain),
-    chooseCopy: change(service.chooseCopy),
-    setChainLength: change(service.setChainLength),
-    setMinCopies: change(service.setMinCopies),
-    setChainZones: change(service.setChainZones),
-    addWitness: change(service.addWitness),
-    changeEtcdMember: change(service.changeEtcdMember),
     /** Adds a coordinator. It has no vote until it has caught up. */
     joinCluster: (id: string, address: string, timeoutMs: number) =>
       change(service.joinCluster)({ id, address }, timeoutMs),
