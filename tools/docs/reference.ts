@@ -4,6 +4,7 @@ import { commandsPage } from './commands.js';
 import { errorsPage } from './errors.js';
 import { httpPage } from './http.js';
 import { metricsPage } from './metrics.js';
+import { nodeFieldsPage } from './node-fields.js';
 
 export const referenceDir = new URL('../../../docs/reference/', import.meta.url);
 
@@ -16,4 +17,5 @@ export const referencePages: Readonly<
   'errors.md': errorsPage,
   'http.md': httpPage,
   'metrics.md': metricsPage,
+  'node-fields.md': nodeFieldsPage,
 };

@@ -3,13 +3,8 @@ import {
   type ClusterStatusResponse,
   type CoordinatorStatus,
   MemberState,
-  type NodeVitals,
-  type QuarantineStatus,
-  type ReplicaStatus,
-  type Slowness,
 } from '../../gen/keychaindb/v1/coordinator.js';
 import { isServing, roleOf } from '../../model/view.js';
-import { stateName } from '../../telemetry/view-spans.js';
 import { type ArchiveReport, archiveProblems, archiveReport } from './archive.js';
 import { chainProblems, lengthAdvice } from './chain-problems.js';
 import { coordinatorProblems } from './coordinator-problems.js';
@@ -18,6 +13,7 @@ import { lifeProblems } from './life-problems.js';
 import { limitProblems } from './limit-problems.js';
 import { stallProblems } from './link-problems.js';
 import { memberProblems } from './member-problems.js';
+import { type NodeRow, nodeRow, timeText } from './node-row.js';
 import { noSpaceOf, type Participant, participantsOf, witnessVote } from './participants.js';
 import { type Severity, severityOf } from './problem-kinds.js';
 import type { Problem, Situation } from './problems.js';
@@ -68,68 +64,7 @@ export interface EvictionRow {
   readonly evidence: string;
 }
 
-/** uint64 as strings; milliseconds and counts as numbers; `null`: unknown, since the node was not heard. */
-export interface NodeRow {
-  readonly id: string;
-  readonly address: string;
-  readonly state: string;
-  /** An operator took the node out: this process is not taken in again. */
-  readonly drained: boolean;
-  /** The node is a read replica, and is in the chain only while that is shorter than its length. */
-  readonly spare: boolean;
-  /** The spare is a full member that the chain's length has no room for: it keeps its vote. */
-  readonly surplus: boolean;
-  /** '' if none is named. */
-  readonly zone: string;
-  /** The node's source, and whether the node answers strong reads; `null` if it serves in the chain, or is not fed. */
-  readonly replica: ReplicaStatus | null;
-  /** Why the node isn't taken in; '' if nothing keeps it out. */
-  readonly note: string;
-  /** head, middle, tail, only, joining, replica or ''. */
-  readonly role: string;
-  readonly incarnation: string;
-  /** ISO 8601, UTC; '' if the node was never in a state. */
-  readonly since: string;
-  /** Of the committed data. */
-  readonly revision: string | null;
-  /** Log indexes of the newest entry, and of the newest committed one. */
-  readonly index: string | null;
-  readonly watermark: string | null;
-  readonly lag: number | null;
-  readonly stagedKeys: number | null;
-  readonly readLeaseMs: number | null;
-  readonly activeEpoch: string | null;
-  readonly silentMs: number | null;
-  readonly silentPeers: readonly string[];
-  /** The damage that the node has found in a store; '' if none is known. */
-  readonly damage: string;
-  /** The member with a state that differs from all others; '' if `damage` is about the node's own store. */
-  readonly outlier: string;
-  /** When the whole store was last checked without a finding: ISO 8601, UTC; `null`: never, or not known. */
-  readonly checkedAt: string | null;
-  /** The whole state was equal to a neighbour's at this log index or later ones; '0': not compared yet. */
-  readonly comparedIndex: string | null;
-  /** Of the file system of the data directory. These six are also `null` for a node that does not report them. */
-  readonly diskFreeBytes: number | null;
-  readonly diskTotalBytes: number | null;
-  /** The size of the store's files. */
-  readonly storeBytes: number | null;
-  /** The median of the latest syncs; `null` before the first one. */
-  readonly syncMs: number | null;
-  readonly uptimeMs: number | null;
-  readonly residentBytes: number | null;
-  /** From 0 to 1: how much of a state transfer the node has stored; `null`: it receives none. */
-  readonly transferShare: number | null;
-  /** The time that the state transfer, or else the log that the node lacks, will still take; `null`: not known. */
-  readonly catchUpLeftMs: number | null;
-  /** How the node is slower than its peers; `null` if it is not. */
-  readonly slow: Slowness | null;
-  /** RocksDB or LevelDB; `null` for a node that does not report it. */
-  readonly engine: string | null;
-  /** The former stores in its data directory. */
-  readonly quarantined: readonly QuarantineStatus[];
-  readonly version: string;
-}
+export type { NodeRow };
 
 export interface CoordinatorRow {
   readonly id: string;
@@ -259,54 +194,6 @@ function stateOf({ member, isDown, substitute }: Participant): string {
   if (state !== MemberState.WAITING) return 'joining';
   if (drained) return 'drained';
   return spare ? 'spare' : 'waiting';
-}
-
-function nodeRow({ member, heard }: Participant, chain: ChainStatusResponse): NodeRow {
-  const members = chain.view?.members ?? [];
-  const { id, address, incarnation, since, drained, spare, note, zone = '' } = member;
-  return {
-    ...{ id, address, state: stateName(member.state), role: roleOf(member, { members }) },
-    ...{ drained, spare, surplus: member.surplus === true, zone, note },
-    replica: heard?.replica ?? null,
-    incarnation: String(incarnation),
-    since: since === 0 ? '' : new Date(since).toISOString(),
-    revision: heard === undefined ? null : String(heard.revision),
-    index: heard === undefined ? null : String(heard.index),
-    watermark: heard === undefined ? null : String(heard.watermark),
-    lag: heard?.lag ?? null,
-    stagedKeys: heard?.stagedKeys ?? null,
-    readLeaseMs: heard?.readLeaseMs ?? null,
-    activeEpoch: heard === undefined ? null : String(heard.activeEpoch),
-    silentMs: heard?.silentMs ?? null,
-    silentPeers: heard?.silentPeers ?? [],
-    damage: heard?.damage ?? '',
-    outlier: heard?.outlier ?? '',
-    checkedAt: timeText(heard?.store?.checkedAt),
-    comparedIndex: heard === undefined ? null : String(heard.comparedIndex),
-    ...vitalsRow(heard?.vitals),
-    slow: chain.nodes.find((node) => node.id === id)?.slow ?? null,
-    version: heard?.version ?? '',
-  };
-}
-
-/** The time comes from another machine's clock, and may be no date. */
-function timeText(wallMs = 0): string | null {
-  return wallMs === 0 ? null : new Date(wallMs).toJSON();
-}
-
-function vitalsRow(vitals: NodeVitals | undefined) {
-  return {
-    diskFreeBytes: vitals?.diskTotalBytes ? vitals.diskFreeBytes : null,
-    diskTotalBytes: vitals?.diskTotalBytes || null,
-    storeBytes: vitals?.storeBytes ?? null,
-    syncMs: vitals?.syncMs ? Math.round(100 * vitals.syncMs) / 100 : null,
-    uptimeMs: vitals?.uptimeMs ?? null,
-    residentBytes: vitals?.residentBytes || null,
-    engine: vitals?.engine ?? null,
-    quarantined: vitals?.life?.copies ?? [],
-    transferShare: vitals?.transferShare ?? null,
-    catchUpLeftMs: vitals?.catchUpLeftMs ?? null,
-  };
 }
 
 export function coordinatorRow(c: CoordinatorStatus): CoordinatorRow {
