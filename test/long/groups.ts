@@ -18,6 +18,7 @@ export const groups: Readonly<Record<string, readonly string[]>> = {
     'cluster-flag',
     'closed-lives',
     'witness',
+    'two-disks',
     'member-trim',
     'bootstrap',
     'advice',
