@@ -556,6 +556,32 @@ t.test('a limit that is near is one warning, which names the heaviest prefix', a
   t.same(problemsOf(reportAt('leases')), []);
 });
 
+t.test(
+  'the fullest quota is one warning, which names its prefix and its fuller limit',
+  async (t) => {
+    const reportAt = (keys: number, bytes: number): StatusReport => {
+      const ofPods = { heaviest: '/registry/pods/', heaviestShare: 1 };
+      const limits = [
+        { name: 'quota-keys', used: keys, max: 5_000, ...ofPods },
+        { name: 'quota-bytes', used: bytes, max: 1 << 20, ...ofPods },
+      ];
+      const vitals = { ...NodeVitals.decode(Buffer.of()), nearLimits: { limits } };
+      return reportOf([serving('a')], [node('a', { vitals })]);
+    };
+    const near = reportAt(4_000, 900 << 10);
+    t.same([near.healthy, problemsOf(near)], [true, ['quota-near']]);
+    t.match(near.problems, [
+      { message: '/registry/pods/ has 900 KiB of the 1 MiB', command: 'keychaindb quota ls' },
+    ]);
+    t.match(reportAt(5_000, 900 << 10).problems, [
+      {
+        kind: 'quota-reached',
+        message: 'has 5,000 of the 5,000 keys that its quota allows; new keys',
+      },
+    ]);
+  },
+);
+
 t.test('a store that has diverged is a problem, and one of a recovery is advice', async (t) => {
   const reportWith = (reason: string): StatusReport => {
     const copy = { dir: 'd', reason, at: 1, bytes: 1, clusterId: '', lineage: 1 };

@@ -127,6 +127,8 @@ class Trial {
     const [range, reverse, limit] = [this.#range(), random.chance(0.5), 1 + random.int(300)];
     const state = this.#state(range, revision);
     equal(index.count(range, revision), state.length);
+    const bytes = state.reduce((sum, [, version]) => sum + version.bytes, 0);
+    deepStrictEqual(index.measure(range, revision), { keys: state.length, bytes });
     const seen: [string, Figures][] = [];
     index.scan(range, revision, reverse, ({ name, version }) => {
       return seen.push([name, version.copy()]) < limit;

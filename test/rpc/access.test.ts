@@ -209,6 +209,9 @@ const callersOf: Readonly<Record<string, string>> = {
   'KV/GetAuth': forData,
   'KV/GetSalt': forData,
   'KV/Login': forData,
+  'KV/Usage': forData,
+  'KV/ChangeQuota': forData,
+  'KV/ListQuotas': forData,
   'KV/Replay': forData,
   'KV/ChangeStandby': forData,
 };

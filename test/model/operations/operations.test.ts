@@ -55,8 +55,16 @@ t.test('each operation has its method in KV', async (t) => {
   t.same(unaryCalls.map(({ verb }) => KVService[verb].path).sort(), paths.sort());
   const ofLeases = ['keepLeaseAlive', 'getLease', 'listLeases'];
   const ofKeys = ['get', 'range', 'history', 'readTxn', 'getRevision'];
-  t.same(readVerbs, [...ofKeys, ...ofLeases, 'getAuth', 'getSalt', 'login']);
-  const changes = ['compact', 'grantLease', 'revokeLease', 'changeAuth', 'replay', 'changeStandby'];
+  t.same(readVerbs, [...ofKeys, ...ofLeases, 'getAuth', 'getSalt', 'login', 'usage', 'listQuotas']);
+  const changes = [
+    'compact',
+    'grantLease',
+    'revokeLease',
+    'changeAuth',
+    'changeQuota',
+    'replay',
+    'changeStandby',
+  ];
   t.same(writeVerbs, ['put', 'delete', 'txn', ...changes]);
   t.match(
     reasonOf(undefined),

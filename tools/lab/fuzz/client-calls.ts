@@ -4,6 +4,7 @@ import {
   clientSignatures,
   leaseSignatures,
   lockSignatures,
+  quotaSignatures,
   type Signature,
   standbySignatures,
   switches,
@@ -19,6 +20,7 @@ const groups = {
   view: viewSignatures,
   auth: authSignatures,
   locks: lockSignatures,
+  quotas: quotaSignatures,
   standby: standbySignatures,
 };
 
@@ -131,6 +133,7 @@ function argumentOf(values: Values, field: string, depth = 0): unknown {
   }
   if (/^(keys|deleteRange)$/.test(field))
     return having(random.pick([['prefix'], ['from', 'to'], ['key'], []]));
+  if (field === 'limits') return having([], 'maxKeys', 'maxBytes', 'each');
   if (field === 'range') return having([], 'prefix', 'to', 'limit', 'descending');
   if (/ids$/i.test(field)) return values.list(depth, () => values.text(field));
   if (field === 'change') {
@@ -141,7 +144,7 @@ function argumentOf(values: Values, field: string, depth = 0): unknown {
   if (field === 'page') return values.bytes(field);
   if (switches.has(field) || field.startsWith('keep')) return random.chance(0.5);
   const isNumber =
-    /^(revision|version|before|limit|by|length|holders|copies|participants)$|(Ms|Seconds|Time|Epoch)$/.test(
+    /^(revision|version|before|limit|by|length|holders|copies|participants|maxKeys|maxBytes)$|(Ms|Seconds|Time|Epoch)$/.test(
       field,
     );
   return isNumber ? Number(values.integer(field)) : values.text(field);

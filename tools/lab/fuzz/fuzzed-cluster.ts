@@ -99,7 +99,9 @@ export class FuzzedCluster {
     const { admin } = this;
     await this.#leaveStandby();
     const { leases } = await admin.leases.list();
+    const quotas = (await admin.quotas.list()).quotas.flatMap(({ quota }) => quota ?? []);
     await Promise.all([
+      ...quotas.map(({ prefix }) => admin.quotas.remove(prefix).catch(tolerateRace)),
       ...leases.map(({ id }) => admin.leases.revoke(id).catch(tolerateRace)),
       this.#resetUsers(),
       this.#resetMembers(),

@@ -38,7 +38,8 @@ function refusal(
   }: { readonly used: Size; readonly change: Size; readonly allowed: string },
 ): Refusal {
   const whose = quota.each ? `the quota of each folder in "${keyText(quota.prefix)}"` : 'its quota';
-  const figures = `has ${numberText(used[unit])} ${unit}, the write adds ${numberText(change[unit])}`;
+  const noun = used[unit] === 1 ? unit.slice(0, -1) : unit;
+  const figures = `has ${numberText(used[unit])} ${noun}, the write adds ${numberText(change[unit])}`;
   const message = `${keyText(fromMapKey(prefix))} ${figures}, and ${whose} allows ${allowed}: nothing was applied. Delete keys there, or raise the quota with \`keychaindb quota set\``;
   return { reason: 'QUOTA_EXCEEDED', message };
 }
