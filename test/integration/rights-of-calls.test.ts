@@ -129,6 +129,7 @@ const ours: Readonly<Record<string, Rule>> = {
   getAuth: ['none', {}],
   getSalt: ['none', { user: 'reader' }],
   login: ['none', { user: 'reader', password }],
+  logout: ['login', {}],
   session: [
     'write',
     (place, token) => {
@@ -372,6 +373,7 @@ for (const [name, client, services, rules] of tables) {
           const seen = await call(client, definition, fields, caller);
           t.equal(seen, expected(right, caller, place), `${method} ${place} by ${caller}`);
           if (/revoke/i.test(method) && seen === 'served') await grantLeases(operator);
+          if (method === 'logout' && seen === 'served') tokens[caller] = await tokenOf(caller);
         }
       }
     }
@@ -401,6 +403,7 @@ const ofRoutes: Readonly<
   'POST /v1/leases/': ['login', () => ['4711/keep-alive']],
   'DELETE /v1/leases/': ['login', () => ['4711']],
   'POST /v1/login': ['none', () => ['', json({ user: 'reader', password })]],
+  'POST /v1/logout': ['login', () => ['']],
   'GET /v1/auth': ['none', () => ['']],
   'POST /v1/auth': ['root', () => ['', json({ addRole: { name: 'another' } })]],
   'GET /v1/usage': ['read', (place) => [`?prefix=${key(place)}`]],
@@ -483,6 +486,7 @@ t.test('routes are served by the rights of the caller', async (t) => {
         const [rest, body] = request(place);
         const seen = await fetched(method, `${path}${rest}`, body, caller);
         t.equal(seen, expected(right, caller, place), `${method} ${path} ${place} by ${caller}`);
+        if (path === '/v1/logout' && seen === 'served') tokens[caller] = await tokenOf(caller);
       }
     }
   }

@@ -209,6 +209,7 @@ const callersOf: Readonly<Record<string, string>> = {
   'KV/GetAuth': forData,
   'KV/GetSalt': forData,
   'KV/Login': forData,
+  'KV/Logout': forData,
   'KV/Usage': forData,
   'KV/ChangeQuota': forData,
   'KV/ListQuotas': forData,

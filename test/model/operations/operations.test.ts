@@ -61,6 +61,7 @@ t.test('each operation has its method in KV', async (t) => {
     'grantLease',
     'revokeLease',
     'changeAuth',
+    'logout',
     'changeQuota',
     'replay',
     'changeStandby',
