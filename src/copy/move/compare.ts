@@ -131,16 +131,27 @@ export async function compareAccounts({ ours, etcd }: MoveOptions): Promise<numb
 }
 
 /**
- * Rejects with CONDITION_FAILED if a password has changed only in etcd: the old one would work again. Resolves with the users whose
- * password was set in KeychainDB. Their two hashes have different salts, so nothing tells whether the passwords are equal.
+ * Rejects with CONDITION_FAILED if a password has changed in only one store: the old one would work again. Resolves with the users whose
+ * password was set in both. Their two hashes have different salts, so nothing tells whether the passwords are equal.
  */
 export async function comparePasswords({ ours, etcd }: MoveOptions): Promise<readonly string[]> {
   const [own, theirs] = [[...(await ours.passwordSalts())], await etcd.passwordSalts()];
-  const changed = own.filter(([name, salt]) => salt !== undefined && salt !== theirs.get(name));
-  if (changed.length === 0) return own.flatMap(([name, salt]) => (salt === undefined ? name : []));
-  const names = changed.slice(0, 10).map(([name]) => name);
-  const message = `the password of ${names.join(', ')} has changed only in etcd: set it with \`keychaindb user passwd\`, too`;
-  throw new KeychainError('CONDITION_FAILED', message);
+  const changedIn = Object.groupBy(own, ([name, { bcrypt, isReplaced }]) => {
+    const isNewInEtcd = bcrypt !== theirs.get(name)?.bcrypt;
+    if (isReplaced) return isNewInEtcd ? 'both' : 'KeychainDB';
+    return isNewInEtcd ? 'etcd' : 'neither';
+  });
+  const namesOf = (store: keyof typeof changedIn): readonly string[] =>
+    changedIn[store]?.map(([name]) => name) ?? [];
+  for (const [store, other] of [
+    ['etcd', 'keychaindb'],
+    ['KeychainDB', 'etcdctl'],
+  ] as const) {
+    const names = namesOf(store).slice(0, 10).join(', ');
+    const message = `the password of ${names} has changed only in ${store}: set it with \`${other} user passwd\`, too`;
+    if (names !== '') throw new KeychainError('CONDITION_FAILED', message);
+  }
+  return namesOf('both');
 }
 
 function factsOf({ isEnabled, users, roles }: Accounts): ReadonlyMap<string, string> {

@@ -51,7 +51,7 @@ export class RemoteEtcd extends EtcdSource implements EtcdStore {
     return this.entries(revision, { from, to }, true);
   }
 
-  async passwordSalts(): Promise<ReadonlyMap<string, string>> {
+  async passwordSalts(): ReturnType<EtcdStore['passwordSalts']> {
     // A snapshot is that of one member. After a linearizable read, this member has every acknowledged change.
     await this.newestRevision();
     const stream = await this.connection.open(MaintenanceService.snapshot);

@@ -97,7 +97,10 @@ function readsOf(client: KeychainClient): Pick<OwnStore, Read> {
     async passwordSalts() {
       const { users = [] } = (await client.auth.save(slow)).saved ?? {};
       return new Map(
-        users.map(({ name, password }) => [name, password ? password.salt?.bcrypt : '']),
+        users.map(({ name, password, replacedBcrypt }) => {
+          const bcrypt = password ? password.salt?.bcrypt : '';
+          return [name, { bcrypt: bcrypt ?? replacedBcrypt, isReplaced: bcrypt === undefined }];
+        }),
       );
     },
     async accounts() {

@@ -10,11 +10,18 @@ import type { Source } from '../import/source.js';
 /** The writes that make one revision. Deletions come before puts. */
 export type Replay = Omit<ReplayRequest, 'request'>;
 
+export interface PasswordSalt {
+  /** The salt of etcd's hash, which changes with the password. '': there is no password. Undefined: this store never had a hash of etcd. */
+  readonly bcrypt: string | undefined;
+  /** KeychainDB has set another password since. */
+  readonly isReplaced: boolean;
+}
+
 /** Either store can be read, and can be the copy. */
 export interface Store extends Source {
   readonly name: 'etcd' | 'KeychainDB';
-  /** By user: the salt of bcrypt, which changes with the password; '' without a password; undefined if KeychainDB has hashed it. */
-  passwordSalts(): Promise<ReadonlyMap<string, string | undefined>>;
+  /** By user. */
+  passwordSalts(): Promise<ReadonlyMap<string, PasswordSalt>>;
   /** The keys of a range in order, without their values. */
   keysIn(range: Keys, revision: number): AsyncIterable<Pick<KeyValue, 'key'>>;
   /** Applies consecutive revisions, each only if it is the next one. After a rejection the first ones may be applied. */

@@ -145,12 +145,12 @@ async function prepare(
     // No lease may run out in etcd before the follower keeps it alive.
     await keepAlives.renew();
     const users = await compareAccounts(options);
-    const setHere = users === 0 ? [] : await comparePasswords(options);
+    const setInBoth = users === 0 ? [] : await comparePasswords(options);
     const through = await awaitSmallLag(options, direction);
     await compareChanges(options, { after, through });
     say(`${keys} keys and ${users} users are equal in both stores`);
-    if (setHere.length > 0)
-      say(`passwords that were set in KeychainDB are not compared: ${setHere.join(', ')}`);
+    if (setInBoth.length > 0)
+      say(`passwords that were set in both stores are not compared: ${setInBoth.join(', ')}`);
     options.signal.throwIfAborted();
     return through;
   } catch (thrown) {

@@ -1,6 +1,7 @@
 import { equalBytes } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { encoded } from '../../base/message-writer.js';
+import { recordLevelKnown } from '../../base/record-level.js';
 import { type AuthChange, AuthState, type Permission } from '../../gen/keychaindb/v1/auth.js';
 import type { AuthChanged } from '../../gen/keychaindb/v1/log.js';
 import { afterChange, noSuchRole, noSuchUser, rootName, toState, type Users } from './users.js';
@@ -16,8 +17,12 @@ export type UsersChange = NonNullable<AuthChange['change']>;
 type Changed = Partial<Omit<AuthChanged, 'fingerprint' | 'revision'>>;
 
 /** Decides a change on the users as they are: the content of its record, or the reason to refuse it. */
-export function decideChange(users: Users, change: UsersChange): Changed | KeychainError {
-  const changed = decide(users, change);
+export function decideChange(
+  users: Users,
+  change: UsersChange,
+  recordLevel: number = recordLevelKnown,
+): Changed | KeychainError {
+  const changed = decide(users, change, recordLevel);
   if (changed instanceof KeychainError) return changed;
   const grows = changed.users !== undefined || changed.roles !== undefined;
   if (!grows) return changed;
@@ -38,7 +43,7 @@ export function recordOf(users: Users, changed: Changed, fingerprint: number): A
   return { enabled, tokenKey, ...same, ...changed, revision, fingerprint };
 }
 
-function decide(state: Users, change: UsersChange): Changed | KeychainError {
+function decide(state: Users, change: UsersChange, recordLevel: number): Changed | KeychainError {
   const { enabled, users, roles, revision } = state;
   const since = revision + 1;
   switch (change.$case) {
@@ -57,7 +62,9 @@ function decide(state: Users, change: UsersChange): Changed | KeychainError {
       const { name, password } = change.value;
       const user = users.get(name);
       if (user === undefined) return noSuchUser(name);
-      return { users: [{ name, password: password?.hash, since, roles: user.roles }] };
+      const replacedBcrypt = user.password?.salt?.bcrypt ?? user.replacedBcrypt;
+      const replaced = replacedBcrypt !== undefined && recordLevel >= 5 && { replacedBcrypt };
+      return { users: [{ name, password: password?.hash, since, roles: user.roles, ...replaced }] };
     }
     case 'grantRole':
       return grantRole(state, change.value.user, change.value.role);

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { compareKeys } from '../../../src/copy/move/compare.js';
+import { compareKeys, comparePasswords } from '../../../src/copy/move/compare.js';
 import type { MoveOptions } from '../../../src/copy/move/stores.js';
 
 /** Each store is a text such as `a=1 b=2`. */
@@ -25,4 +25,16 @@ t.test('a comparison names the first difference', async (t) => {
   );
   await t.rejects(compared('a b c', 'a c'), /etcd lacks the key "b"/);
   await t.rejects(compared('a', 'a b'), /KeychainDB lacks the key "b"/);
+});
+
+t.test('a password that has changed in only one store stops a switch', async (t) => {
+  const storeWith = (bcrypt: string | undefined, isReplaced = false) => ({
+    passwordSalts: async () => new Map([['ann', { bcrypt, isReplaced }]]),
+  });
+  const compared = (ours: object, etcd: object) => comparePasswords({ ours, etcd } as never);
+  t.same(await compared(storeWith('old'), storeWith('old')), []);
+  await t.rejects(compared(storeWith('old'), storeWith('new')), /ann has changed only in etcd/);
+  await t.rejects(compared(storeWith('old', true), storeWith('old')), /only in KeychainDB/);
+  t.same(await compared(storeWith('old', true), storeWith('new')), ['ann']);
+  t.same(await compared(storeWith(undefined, true), storeWith('new')), ['ann']);
 });

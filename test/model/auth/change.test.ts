@@ -120,3 +120,18 @@ t.test('a role has a limit of permissions, and a user one of roles', async (t) =
   t.equal(reason(full, grant('7')), 'applied', 'a permission is replaced');
   t.match(decideChange(full, grantRole('ann', 'full')), { message: /ann has 2000 roles/ });
 });
+
+t.test("a new password remembers the salt of etcd's, once every node can store it", async (t) => {
+  const hashOf = (bcrypt?: string) => ({
+    keyHash: bytes(''),
+    salt: { salt: bytes(''), cost: 0, blockSize: 0, parallel: 0, bcrypt },
+  });
+  const change = ($case: 'addUser' | 'setPassword', bcrypt?: string): Change => ({
+    $case,
+    value: { name: 'ann', password: { text: '', hash: hashOf(bcrypt) } },
+  });
+  const fromEtcd = usersAfter(change('addUser', '$2a$10$salt'));
+  const twice = after(after(fromEtcd, change('setPassword')), change('setPassword'));
+  t.equal(twice.users.get('ann')?.replacedBcrypt, '$2a$10$salt');
+  t.notMatch(JSON.stringify(decideChange(fromEtcd, change('setPassword'), 4)), /replacedBcrypt/);
+});

@@ -111,6 +111,7 @@ export class Draft {
       users,
       claim: write.claim,
       tokens: this.#tokens,
+      recordLevel: active.records,
       historyFrom: this.#historyFrom,
     };
     const next = this.#revision + 1;

@@ -121,7 +121,11 @@ export interface User {
   readonly since: number;
   readonly roles: readonly string[];
   /** Absent: no token of this `since` was logged out. */
-  readonly revoked?: RevokedTokens | undefined;
+  readonly revoked?:
+    | RevokedTokens
+    | undefined;
+  /** The salt of the password from etcd's snapshot, once another password has replaced it. `move` compares it with etcd's. */
+  readonly replacedBcrypt?: string | undefined;
 }
 
 export interface RevokedTokens {
@@ -777,7 +781,7 @@ export const StandbyLag: MessageFns<StandbyLag> = {
 };
 
 function createBaseUser(): User {
-  return { name: "", password: undefined, since: 0, roles: [], revoked: undefined };
+  return { name: "", password: undefined, since: 0, roles: [], revoked: undefined, replacedBcrypt: undefined };
 }
 
 export const User: MessageFns<User> = {
@@ -796,6 +800,9 @@ export const User: MessageFns<User> = {
     }
     if (message.revoked !== undefined) {
       RevokedTokens.encode(message.revoked, writer.fork(42)).join();
+    }
+    if (message.replacedBcrypt !== undefined) {
+      writer.string(50, message.replacedBcrypt);
     }
     return writer;
   },
@@ -851,6 +858,14 @@ export const User: MessageFns<User> = {
             }
 
             message.revoked = RevokedTokens.decode(reader, reader.uint32());
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.replacedBcrypt = reader.string();
             continue;
           }
         }
