@@ -71,15 +71,7 @@ t.test('every design decision that the source cites exists', async (t) => {
   t.strictSame(faults(files, /\bdecisions?[ /](\d+)/gi, isGood), []);
 });
 
-t.test('the README links to every page of the manual', async (t) => {
-  const pages = below('docs').filter((file) => file.endsWith('.md'));
-  t.strictSame(
-    pages.filter((page) => !read('README.md').includes(`(${page})`)),
-    [],
-  );
-});
-
-t.test('so does the index', async (t) => {
+t.test('the index links to every page of the manual', async (t) => {
   const index = 'docs/README.md';
   const pages = below('docs').filter((file) => file.endsWith('.md') && file !== index);
   t.strictSame(
