@@ -202,8 +202,10 @@ export class SimCluster {
     return this.nodesOf(servingOf(this.ghost.decided ?? { members: [] }));
   }
 
+  /** A leader that has removed itself closes its coordinator, whose last status still says that it leads. So the newest term decides. */
   get leader(): Place | undefined {
-    return this.places.find(({ raft }) => raft?.status.isCurrent === true);
+    const leaders = this.places.filter(({ raft }) => raft?.status.isCurrent === true);
+    return leaders.sort((a, b) => (b.raft?.status.term ?? 0) - (a.raft?.status.term ?? 0))[0];
   }
 
   /** The admin client of the command line, on the simulated network. */

@@ -190,11 +190,7 @@ export class Core {
 
   /** Adds nodes that an operator removed or drained and didn't add again. Spares that only a fault made all get a place in the chain. */
   #addMissing(): void {
-    // A leader that has removed itself closes its coordinator, whose last status still says that it leads.
-    const [leader] = this.#cluster
-      .of('coordinator')
-      .filter(({ raft }) => raft?.status.isCurrent === true)
-      .sort((a, b) => (b.raft?.status.term ?? 0) - (a.raft?.status.term ?? 0));
+    const { leader } = this.#cluster;
     const view = leader?.coordinator?.view;
     if (view === undefined || leader?.coordinator === undefined) return;
     const all = [...view.members, ...view.others];

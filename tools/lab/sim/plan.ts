@@ -65,13 +65,17 @@ const listeningMs = 3_000;
 const membersMax = 3;
 
 function variedPlanOf(seed: number, faultsMs: number, topology?: Topology): Plan {
+  const plan = planOf(seed, faultsMs, topology);
+  const hasQuotas = seed % 5 < 2;
   return {
-    ...planOf(seed, faultsMs, topology),
+    ...plan,
+    hasQuotas,
+    // The tenants take the place of some clients, so that such a run costs no more than another.
+    clients: hasQuotas ? Math.ceil(plan.clients / 2) : plan.clients,
     // One run in four: tracing writes to the disk as well.
     isTraced: seed % 4 === 3,
     hasTinyBudget: seed % 7 === 5,
     hasBlobs: seed % 3 === 2,
-    hasQuotas: seed % 5 < 2,
     // In one run in four nodes forget clients that may still try again: these must be refused, and nothing runs twice.
     sessionSilenceMs: seed % 4 === 1 ? 1_000 : undefined,
   };

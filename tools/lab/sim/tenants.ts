@@ -20,7 +20,7 @@ const keys = folders.flatMap((folder) => [0, 1, 2, 3].map((number) => `${folder}
 const quotaPrefixes = [tenantPrefix, tenantPrefix, ...folders, `${tenantPrefix}a`];
 const writers = 2;
 /** Mean milliseconds between two bursts of a writer, and between two commands of the operator. */
-const pauseMs = { writer: 120, operator: 700 };
+const pauseMs = { writer: 200, operator: 700 };
 /** Values lie on both sides of 128 bytes, where their length takes another byte. */
 const valueBytesMax = 160;
 
