@@ -132,6 +132,18 @@ t.test('import and undo name the quota, and how to go on', async (t) => {
   t.match(ofUndo, /r\/a\/ has 5 keys, .*; to go on: \S+ undo r\/a\/5 /);
 });
 
+t.test('more folders than one turn visits are measured whole', async (t) => {
+  const batches = Array.from({ length: 160 }, (_, batch) =>
+    Array.from({ length: 128 }, (_, at) => ({ put: `many/${batch}-${at}/key`, value: '' })),
+  );
+  await Promise.all(batches.map((success) => client.txn({ success })));
+  await client.put('many/99-99/large', 'v'.repeat(100));
+  const { total, folders, folderCount, directKeys, directBytes } = await client.usage('many/');
+  t.same([total?.keys, folderCount, directKeys, directBytes], [20_481, 20_480, 0, 0]);
+  t.same([folders.length, Buffer.from(folders[0]?.prefix ?? []).toString()], [100, 'many/99-99/']);
+  await client.txn({ success: [{ deleteRange: { prefix: 'many/' } }] });
+});
+
 t.test('a restored backup has the quotas, and all keys beyond them', async (t) => {
   await client.quotas.set('r/c/', { maxKeys: 1 });
   const file = join(dir, 'backup');
