@@ -4,8 +4,8 @@ import { freeMemoryBytes, type MemoryUsage, memoryLimitBytes } from './process-u
  * The memory budget of a server. All of it follows from one number, the limit of its container or machine. Buffers keep the size
  * that the limit at the start gave them; the heap, the index and the value cache follow a later change.
  *
- * The buffers that grow with the load have their full size from `ampleBytes` on, and shrink with the limit. docs/limits.md shows their
- * table (`npm run docs`). No load fills all of them at once, so their sum may exceed a small limit. The resident size decides the
+ * The buffers that grow with the load have their full size from `ampleBytes` on, and shrink with the limit. `npm run docs` writes their
+ * table into the reference. No load fills all of them at once, so their sum may exceed a small limit. The resident size decides the
  * rest: see `memoryPressure`. Garbage and the events of one revision may each take a part of the free memory.
  */
 

@@ -2,7 +2,6 @@ import { readdirSync, readFileSync } from 'node:fs';
 import t from 'tap';
 import { program } from '../../src/cmd/program.js';
 import { architecturePage, withLifeDiagram } from '../../tools/docs/life.js';
-import { limitsPage, memoryTable } from '../../tools/docs/memory.js';
 import { referenceDir, referencePages } from '../../tools/docs/reference.js';
 
 t.test('docs/reference has only generated pages', async (t) => {
@@ -15,10 +14,6 @@ for (const [file, pageOf] of Object.entries(referencePages)) {
     t.equal(written, await pageOf(program()), 'if not, run `npm run docs`');
   });
 }
-
-t.test('docs/limits.md shows the bounds on memory', async (t) => {
-  t.ok(readFileSync(limitsPage, 'utf8').includes(memoryTable), 'if not, run `npm run docs`');
-});
 
 t.test("docs/architecture.md shows the transitions of a server's life", async (t) => {
   const page = readFileSync(architecturePage, 'utf8');

@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { buffersPage } from './buffers.js';
 import { clientPage } from './client.js';
 import { commandsPage } from './commands.js';
 import { errorsPage } from './errors.js';
@@ -12,6 +13,7 @@ export const referenceDir = new URL('../../../docs/reference/', import.meta.url)
 export const referencePages: Readonly<
   Record<string, (program: Command) => string | Promise<string>>
 > = {
+  'buffers.md': buffersPage,
   'client.md': clientPage,
   'commands.md': commandsPage,
   'errors.md': errorsPage,
