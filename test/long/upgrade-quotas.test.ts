@@ -15,18 +15,23 @@ t.test('quotas wait for the last server of the previous release', needsHistory, 
     const flags = [`--endpoints=${lab.named(id).grpc}`, `--timeout=${timeout}`];
     return runCommand(['quota', 'set', 'p/', '--keys', '1', ...flags]);
   };
-  for (const upgraded of lab.ids) {
-    for (const id of lab.ids) {
-      const stderr = /VERSION_UNKNOWN.* runs an older release.*: upgrade all servers/;
+  const [first = '', second = '', last = ''] = lab.ids;
+  for (const id of [first, second]) await cluster.restart([id], main, 'SIGTERM');
+  const remedy = /runs an older release.*: upgrade all servers/;
+  for (const order of [[last, first, second], lab.ids]) {
+    await cluster.client.reorderChain(order);
+    for (const id of [first, last])
       t.match(
         await setAt(id, '2s'),
-        { code: 1, stderr },
-        `at ${id}, before ${upgraded} is upgraded`,
+        { code: 1, stderr: remedy },
+        `at ${id}, in the chain ${order}`,
       );
-    }
-    await cluster.restart([upgraded], main, 'SIGTERM');
+    const body = { prefix: 'p/', maxKeys: 1 };
+    t.match(JSON.stringify(await lab.json(first, '/v1/quotas', body)), remedy);
   }
-  t.match(await setAt(lab.ids[0] ?? '', '60s'), { code: 0 });
+  await cluster.restart([last], main, 'SIGTERM');
+  t.match(await setAt(first, '60s'), { code: 0 });
   await t.rejects(lab.client().put('p/2', 'x'), refusal('QUOTA_EXCEEDED'));
-  await t.rejects(cluster.client.put('p/2', 'x'), /p\/ has 1 key/, 'an older client gets the text');
+  const unknown = { reason: 'OUTCOME_UNKNOWN', message: /p\/ has 1 key/ };
+  await t.rejects(cluster.client.put('p/2', 'x'), unknown, 'an older client gets only the text');
 });
