@@ -1,6 +1,8 @@
 /* A server with the least memory that it accepts gets each limit: just below, just above, and at ten times its size. */
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { type ClientHttp2Session, connect, type IncomingHttpHeaders } from 'node:http2';
+import { status } from '@grpc/grpc-js';
 import t, { type Test } from 'tap';
 import { KeychainError } from '../../src/base/errors.js';
 import { memoryBytesMin } from '../../src/base/memory-bounds.js';
@@ -112,6 +114,25 @@ const limits: readonly (readonly [name: string, limit: number, refusal: RegExp, 
     128,
     /too many operations/,
     (at, n) => call(at, `${etcd}Txn`, repeated(field(2, field(1, field(1, 'a'))), n)),
+  ],
+  [
+    'keys and values of a transaction',
+    1.5 * MiB + 4_096,
+    /limit is|larger than max/,
+    (at, n) => {
+      const put = (key: string, bytes: number) =>
+        field(2, field(2, field(1, key), field(2, text(bytes))));
+      return call(at, `${ours}Txn`, Buffer.concat([put('a', MiB - 1), put('b', n - MiB - 1)]));
+    },
+  ],
+  [
+    'MiB that a transaction returns',
+    4,
+    /need more than 4194304/,
+    async (at, n) => {
+      await post(at, '/v1/keys', { key: 'large', valueText: text(MiB - 1_024) });
+      return post(at, '/v1/txn', { success: listOf(n, () => ({ get: { key: 'large' } })) });
+    },
   ],
   [
     'headers',
@@ -228,6 +249,14 @@ const counts: readonly (readonly [
     /limit is 1048576/,
     ({ auth }, at) => auth.grantPermission('role', 'read', { key: `${at}`.padEnd(2_048, 'x') }),
   ],
+  ['quotas', 256, /256 quotas/, ({ quotas }, at) => quotas.set(`${at}/`, { maxKeys: 1 })],
+  [
+    'nodes',
+    1_024,
+    /limit is 1024/,
+    (client, at) =>
+      client.addMember(`n${at}`, `127.1.${at >> 8}.${at & 255}:1`, { timeoutMs: 60_000 }),
+  ],
 ];
 
 for (const [name, limit, refusal, add] of counts) {
@@ -239,7 +268,7 @@ for (const [name, limit, refusal, add] of counts) {
     const fill = async (): Promise<void> => {
       while (count < 10 * limit) await add(client, count++, lease);
     };
-    const writers = name === 'leases' ? 64 : 4;
+    const writers = ['leases', 'nodes'].includes(name) ? 64 : 4;
     const ends = await Promise.all(listOf(writers, () => fill().catch(KeychainError.from)));
     for (const end of ends) t.match(end, { message: refusal });
     await t.resolves(client.get('a'));
@@ -266,11 +295,11 @@ t.test('watches are refused before they fill the memory', options, async (t) => 
   await t.resolves(lab.client().put('shard/7b', ''));
 });
 
-t.test('ten times the calls that may run at once wait, or are refused', options, async (t) => {
-  const lab = await smallServer(t);
-  const headers = { ':method': 'POST', ':path': `${etcd}Put`, 'content-type': 'application/grpc' };
-  const request = Buffer.concat([Buffer.of(0, 0, 0, 0, 3), field(1, 'k')]);
-  const put = (session: ClientHttp2Session) =>
+/** Sends a request `count` times at once, on 160 connections. Counts the calls by how they end. */
+async function flood(t: Test, lab: Lab, own: object, message: Buffer, count: number) {
+  const headers = { ':method': 'POST', 'content-type': 'application/grpc', ...own };
+  const request = Buffer.concat([Buffer.of(0, 0, 0, 0, message.length), message]);
+  const send = (session: ClientHttp2Session) =>
     new Promise<unknown>((resolve) => {
       const stream = session.request(headers).end(request).resume();
       const ended = ({ 'grpc-status': code }: IncomingHttpHeaders) => code && resolve(code);
@@ -281,17 +310,64 @@ t.test('ten times the calls that may run at once wait, or are refused', options,
       stream.on('close', () => resolve('closed'));
     });
   const calls: Promise<unknown>[] = [];
-  for (let connections = 0; connections < 80; connections += 1) {
+  while (calls.length < count) {
     const session = connect(`http://${lab.named('s1').grpc}`).on('error', () => undefined);
     t.teardown(() => session.destroy());
     await once(session, 'remoteSettings');
-    calls.push(...listOf(1_024, () => put(session)));
+    calls.push(...listOf(count / 160, () => send(session)));
   }
   const ends = Map.groupBy(await Promise.all(calls), String);
-  const counts = [...ends].map(([end, { length }]) => `${length} × ${end}`).join(', ');
-  t.ok((ends.get('0')?.length ?? 0) >= 8_192, counts);
+  t.comment([...ends].map(([end, { length }]) => `${length} × ${end}`).join(', '));
+  return (code: status): number => ends.get(`${code}`)?.length ?? 0;
+}
+
+t.test('ten times the calls that may run at once wait, or are refused', options, async (t) => {
+  const lab = await smallServer(t);
+  const ended = await flood(t, lab, { ':path': `${etcd}Put` }, field(1, 'k'), 81_920);
+  t.ok(ended(status.OK) >= 8_192);
   await t.resolves(lab.client({ timeoutMs: 20_000 }).put('after', ''));
 });
+
+t.test('ten times the logins that may wait are refused, or time out', options, async (t) => {
+  const lab = await smallServer(t);
+  const { auth } = lab.client();
+  await auth.addUser('root', 'right');
+  await auth.grantRole('root', 'root');
+  await auth.enable();
+  const wrong = Buffer.concat([field(1, 'root'), field(2, 'wrong')]);
+  const headers = { ':path': '/etcdserverpb.Auth/Authenticate', 'grpc-timeout': '5S' };
+  const ended = await flood(t, lab, headers, wrong, 40_960);
+  t.equal(ended(status.OK), 0);
+  t.ok(ended(status.INVALID_ARGUMENT) < 100, 'few of the passwords were tried');
+  const login = { user: 'root', password: 'right' };
+  t.equal(await post(lab.named('s1').grpc, '/v1/login', login), '');
+});
+
+t.test(
+  'of ten times the snapshots that may run, the further ones are refused',
+  options,
+  async (t) => {
+    const lab = await smallServer(t);
+    const client = lab.client();
+    for (let at = 0; at < 40; at += 1) await client.put(`${at}`, randomBytes(MiB));
+    const path = '/etcdserverpb.Maintenance/Snapshot';
+    const headers = { ':method': 'POST', ':path': path, 'content-type': 'application/grpc' };
+    const codes: unknown[] = [];
+    for (let count = 0; count < 40; count += 1) {
+      const session = connect(`http://${lab.named('s1').grpc}`).on('error', () => undefined);
+      t.teardown(() => session.destroy());
+      // Nobody reads the stream, so a snapshot that begins does not end.
+      const stream = session
+        .request(headers)
+        .end(Buffer.alloc(5))
+        .on('error', () => undefined);
+      const [response] = await once(stream, 'response');
+      codes.push(response['grpc-status']);
+    }
+    t.same(codes, [...Array(4).fill(undefined), ...Array(36).fill(`${status.RESOURCE_EXHAUSTED}`)]);
+    await t.resolves(client.put('after', ''));
+  },
+);
 
 t.test('six clients list 40 MB at the same time', options, async (t) => {
   const lab = await smallServer(t);
