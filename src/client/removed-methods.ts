@@ -1,6 +1,6 @@
 import { KeychainError } from '../base/errors.js';
 
-/* No type names these methods, but JavaScript can call them. Each throws an error with its remedy, in place of "is not a function". */
+/* No type names these methods, but JavaScript can call them. Each rejects with its remedy, in place of "is not a function". */
 
 const update =
   'use modify, and return DELETE to delete the key: a function that returns nothing changes nothing';
@@ -17,9 +17,8 @@ export function refuseRemovedMethods<Methods extends object>(
   methods: Methods,
 ): Methods {
   for (const [name, remedy] of Object.entries(remedies[owner])) {
-    const value = (): never => {
-      throw new KeychainError('BAD_REQUEST', `${owner}.${name} was removed in 0.7.0: ${remedy}`);
-    };
+    const message = `${owner}.${name} was removed in 0.7.0: ${remedy}`;
+    const value = (): Promise<never> => Promise.reject(new KeychainError('BAD_REQUEST', message));
     Object.defineProperty(methods, name, { value, writable: true, configurable: true });
   }
   return methods;

@@ -81,10 +81,13 @@ t.test('a removed method names its replacement', async (t) => {
     [client.locks, 'close', /^locks.close was removed.*client.close\(\)/],
   ];
   for (const [owner, name, message] of removed) {
-    t.throws(() => Reflect.get(owner, name)('key', () => undefined), {
-      reason: 'BAD_REQUEST',
-      message,
-    });
+    await t.rejects(
+      Reflect.get(owner, name)('key', () => undefined),
+      {
+        reason: 'BAD_REQUEST',
+        message,
+      },
+    );
     t.notOk(Object.keys(owner).includes(name));
   }
 });
