@@ -41,12 +41,13 @@ t.test("the file is read as etcd's YAML 1.1", async (t) => {
   ] as const) {
     t.equal(settingsOf(text)[name], value, text);
   }
-  for (const text of ['', '---\n', '# name: a\n']) t.same(settingsOf(text), {}, text);
+  for (const text of ['---\n', '# name: a\n']) t.same(settingsOf(text), {}, text);
 });
 
 t.test('a refusal names the file and the cause', async (t) => {
   for (const [text, cause] of [
     ['name: [', /not YAML: .* at line 1/],
+    ['\n', /it is empty/],
     ['- name: a', /the file must have keys with values/],
     ['client-transport-security: true', /client-transport-security must have keys/],
     ['<<: 1', /the value of << must have keys/],

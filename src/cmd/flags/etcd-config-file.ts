@@ -38,6 +38,8 @@ const numeric =
 export function etcdSettingsIn(file: string): readonly EtcdSetting[] {
   const text = readTextFile(file, `etcd's config file ${file}`);
   try {
+    // etcd takes a file that a failed write has emptied, and serves a new store from `default.etcd`.
+    if (text.trim() === '') throw new Error('it is empty: restore it, or name no file');
     const [document] = parseAllDocuments(text, {
       schema: 'failsafe',
       customTags: ['null', 'binary'],
