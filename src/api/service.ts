@@ -152,7 +152,7 @@ export function relayedMethods({
     })),
     unary(chainStatus, async ({ timeoutMs, token }, request) => {
       const stored = request.stored === true ? await storedStatus?.(timeoutMs) : undefined;
-      return stored ?? statusFor(token, await cluster.chainStatus(timeoutMs), proxy);
+      return statusFor(token, stored ?? (await cluster.chainStatus(timeoutMs)), proxy);
     }),
     unary(clusterStatus, (call) => cluster.status(call.timeoutMs)),
     stream(watchViews, (_call, channel) => sendViews(proxy, channel)),

@@ -8,6 +8,7 @@ import type {
 import type { RaftStatus } from '../raft/raft.js';
 import { recentMs, slotMs } from '../telemetry/traffic.js';
 import type { RegistryEvent } from './registry/registry-state.js';
+import { WritePauses } from './write-pauses.js';
 
 /** The length of each list. The loss and return of a server make about five views. */
 export const changesMax = recentMs / slotMs;
@@ -21,6 +22,7 @@ const runningMs = 2_000;
  * restarted coordinator learns the right times again. The log does not name leaders: only other coordinators still know these.
  */
 export class RecentChanges {
+  readonly pauses = new WritePauses();
   readonly #views: PastView[] = [];
   readonly #evictions: Eviction[] = [];
   readonly #elections: PastElection[] = [];
@@ -33,7 +35,10 @@ export class RecentChanges {
     if (view.epoch === this.#views.at(-1)?.view?.epoch) return;
     const times = [...view.members, ...view.others].map(({ since }) => since);
     keep(this.#views, { at: at ?? Math.max(0, ...times), view });
-    for (const each of evicted) keep(this.#evictions, { ...each, epoch: view.epoch, at: at ?? 0 });
+    for (const each of evicted) {
+      keep(this.#evictions, { ...each, epoch: view.epoch, at: at ?? 0 });
+      this.pauses.evicted(each.id);
+    }
   }
 
   /** Those that have made this view. */

@@ -363,7 +363,9 @@ export class CoordinatorHandle {
   #compareClock(beat: NodeHeartbeat, channel: Channel<CoordinatorPush>): void {
     // The detector has ignored the heartbeat of a stranger, or of a second process with the same name.
     if (this.#state.detector.heard.get(beat.id)?.beat !== beat) return;
-    this.#clocks.heard(beat, this.#options.registry.state.view, this.#clock.monotonic());
+    const [{ registry, timing }, now] = [this.#options, this.#clock.monotonic()];
+    registry.recent.pauses.heard(beat, registry.state.view, { now, silenceMs: timing.detectionMs });
+    this.#clocks.heard(beat, registry.state.view, now);
     const clockCorrectionMs = this.#state.isLeader ? this.#clocks.correctionFor(beat) : undefined;
     if (clockCorrectionMs !== undefined)
       channel.send({

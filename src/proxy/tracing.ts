@@ -22,6 +22,7 @@ import {
   spanOf,
 } from '../telemetry/span.js';
 import { FreshIds } from '../telemetry/span-ids.js';
+import { keyReads } from '../telemetry/traffic.js';
 import { changeSpanOf } from '../telemetry/view-spans.js';
 import { keysText, requestAttributes } from '../telemetry/write-spans.js';
 import type { ClientMeter, RequestFields } from './client-meter.js';
@@ -103,6 +104,7 @@ export class ProxyTracing {
   readonly #sampled = new Subject<void>();
   /** For failed or slow writes. Keeping one costs a call to every member: more would keep an overloaded cluster slow. */
   readonly #notes = new LineLimit();
+  readonly #failedReads = new LineLimit();
   #isNextSampled: boolean | undefined;
   /** The newest changes of the chain, and when they arrived. */
   #changes: readonly { readonly view: View; readonly at: number }[] = [];
@@ -181,7 +183,7 @@ export class ProxyTracing {
     );
   }
 
-  /** An operation is over. Records its span if the operation was sampled, or if it is a write that failed or was slow. */
+  /** An operation is over. Records its span if it was sampled, is a write that failed or was slow, or is a read that no node has served. */
   answered(caller: Asking, result: OperationResult['result'], now: number): void {
     const { meter, clients, sink, slowMs } = this.#telemetry;
     const { operation, edge, beganAt } = caller;
@@ -198,6 +200,10 @@ export class ProxyTracing {
       (isFailed || milliseconds >= slowMs) &&
       this.#notes.allows(now);
     if (isSampled(operation.trace)) sink.record(this.#span(caller, result, now, operation.trace));
+    else if (isUnservedRead(verb, reason) && this.#failedReads.allows(now)) {
+      const traceId = traceIdOf(caller.parent) || this.#ids.traceId();
+      sink.record(this.#span(caller, result, now, contextOf(traceId, this.#ids.spanId(), true)));
+    }
     if (!isNoted) return;
     const isNamed = milliseconds >= slowMs && typeof edge !== 'string';
     const request = isNamed ? clients?.describe(edge, operation, result) : undefined;
@@ -292,6 +298,12 @@ export class ProxyTracing {
       }),
     );
   }
+}
+
+function isUnservedRead(verb: string, reason: string): boolean {
+  if (reason === '') return false;
+  const status = reasonStatus(reason);
+  return (status === 'UNAVAILABLE' || status === 'DEADLINE_EXCEEDED') && keyReads.includes(verb);
 }
 
 function interfaceOf(edge: Edge): string {

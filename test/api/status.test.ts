@@ -636,3 +636,29 @@ t.test('a replica that reaches no coordinator shows its copy, and names recover'
   });
   t.notMatch(statusScreen(report), 'copies');
 });
+
+t.test('a voter that has restarted alone names those that do not answer', async (t) => {
+  const own = { id: 'a', incarnation: 2, index: 12, watermark: 12, revision: 9, version: '0.6.0' };
+  const chain = storedStatus(view(7, 'a b c'), own, []);
+  const coordinators = ['a', 'b', 'c'].map((id) => coordinator(id, { answered: id === 'a' }));
+  const report = statusReport(chain, { ...silentGroup(chain), coordinators });
+  t.match(report.problems, [
+    { message: /^a finds no leader, gets no answer from b and c.*revision 9$/ },
+  ]);
+  t.match(report.availability, { writes: /no quorum/, localReads: /^$/ });
+});
+
+t.test('the report says what works, and takes nothing from a dead tail', async (t) => {
+  const shipping = { timeline: 't', revision: 12, lagMs: 0, gaps: 0, error: '' };
+  const vitals = {
+    ...NodeVitals.decode(new Uint8Array(0)),
+    archive: { url: '/archive', shipping },
+  };
+  const withTail = (silentMs: number): StatusReport =>
+    reportOf(['a', 'b'].map(serving), [node('a'), node('b', { vitals, silentMs })], undefined, '');
+  t.same(withTail(20).availability, { writes: '', strongReads: '', localReads: '' });
+  t.equal(withTail(20).archive?.lagMs, 0);
+  const waits = 'the chain waits for b';
+  t.same(withTail(9_000).availability, { writes: waits, strongReads: waits, localReads: '' });
+  t.has(withTail(9_000).archive, { url: '/archive', lagMs: null, revision: null });
+});

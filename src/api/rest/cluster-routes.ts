@@ -16,6 +16,7 @@ import { badRequest, percentDecoded, textOf, wholeOf } from '../json/fields.js';
 import { membersJson, statusJson } from '../json/json.js';
 import * as schema from '../json/schemas.js';
 import { timelineReport } from '../status/archive.js';
+import { askStatus } from '../status/asking.js';
 import { statusFor } from '../status/private-names.js';
 import { statusReport } from '../status/report.js';
 import { type ApiRoute, route } from './route.js';
@@ -71,17 +72,18 @@ export const clusterRoutes: readonly ApiRoute[] = [
     says: 'Show all that `keychaindb status` shows (docs/cli.md)',
     answer: anyObject,
     async run({ cluster, timeoutMs, call, context }) {
-      const chain = cluster.chainStatus(timeoutMs);
-      const shown = chain.then((status) => statusFor(call.token, status, context.proxy));
-      const both = [shown, cluster.status(timeoutMs)] as const;
+      const answers = await askStatus(cluster, timeoutMs, async () =>
+        context.storedStatus?.(timeoutMs),
+      );
+      const chain = await statusFor(call.token, answers.chain, context.proxy);
       // A command that is copied from the console must reach this cluster, not one on the reader's machine.
       const scheme = call.message.socket instanceof TLSSocket ? 'https' : 'http';
       const connection = call.authority === '' ? [] : [`--endpoints=${scheme}://${call.authority}`];
-      return json(JSON.stringify(statusReport(...(await Promise.all(both)), connection)));
+      return json(JSON.stringify(statusReport(chain, answers.cluster, connection)));
     },
   }),
   route('GET', '/v1/recent', {
-    says: "Show the last hour's views, elections and rates",
+    says: "Show the last hour's views, elections, pauses of writes, and rates",
     answer: anyObject,
     run: async ({ context }) => json(JSON.stringify(await context.recent())),
   }),

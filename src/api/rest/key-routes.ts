@@ -15,6 +15,7 @@ import { type HttpReply, json } from '../../net/http/route.js';
 import {
   badRequest,
   keyField,
+  keyIn,
   keysIn,
   leaseOf,
   percentDecoded,
@@ -125,12 +126,24 @@ export const keyRoutes: readonly ApiRoute[] = [
     run: (request) => put(request),
   }),
   route('GET', '/v1/history/{key}', {
-    says: 'List the versions of a key, newest first',
-    query: partial({ limit: whole, before: long, withTime: flag, withAuthor: flag, ...where }),
+    says: 'List the versions of a key, newest first. Browsers change the paths `.` and `..`: leave the path empty, and send `key`',
+    query: partial({
+      key: text,
+      limit: whole,
+      before: long,
+      withTime: flag,
+      withAuthor: flag,
+      ...where,
+    }),
     answer: schema.History,
     async run(request) {
       const { limit = 0, before, node = '', local = false, withTime, withAuthor } = request.query;
-      const key = percentDecoded(request.parameter, 'key');
+      if ('key' in request.query && request.parameter !== '')
+        throw badRequest('key', 'it stands in the path and in the query: send it once');
+      const key =
+        request.parameter === ''
+          ? keyIn(request.encodedQuery, 'key')
+          : percentDecoded(request.parameter, 'key');
       const asked = {
         key,
         limit: Math.min(limit, uint32Max),

@@ -4,6 +4,7 @@ import type { Clock } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
 import { checked, checkItems, parseJson } from '../../base/json-input.js';
 import { switchIn } from '../../base/typed-values.js';
+import type { ChainStatusResponse } from '../../gen/keychaindb/v1/coordinator.js';
 import type { OperationResult } from '../../gen/keychaindb/v1/kv.js';
 import type { RequestId } from '../../gen/keychaindb/v1/log.js';
 import type {
@@ -38,6 +39,8 @@ export interface RouteContext extends HealthParts {
   readonly limits: OperationLimits;
   readonly traces: TraceReader;
   readonly archive: Pick<ArchiveRelay, 'timelines'>;
+  /** As in `ApiParts`. */
+  readonly storedStatus?: (timeoutMs: number) => Promise<ChainStatusResponse | undefined>;
   recent(): Promise<RecentReport>;
   load(): Promise<GetLoadResponse>;
   readonly meter?: Pick<ClientMeter, 'opened'>;

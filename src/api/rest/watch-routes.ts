@@ -1,16 +1,9 @@
-import { fromMapKey, toBase64 } from '../../base/bytes.js';
 import type { KeychainError } from '../../base/errors.js';
 import type { KeyChange, WatchStart } from '../../gen/keychaindb/v1/kv.js';
 import { TelemetryService } from '../../gen/keychaindb/v1/telemetry.js';
-import { checkWatch, type WatchedKeys, watchedKeys } from '../../model/operations/watch.js';
+import { checkWatch } from '../../model/operations/watch.js';
 import type { HttpResponse } from '../../net/http/exchange.js';
-import {
-  errorJson,
-  type HttpReply,
-  type HttpStream,
-  httpStatusOf,
-  json,
-} from '../../net/http/route.js';
+import { errorJson, type HttpStream, httpStatusOf, json } from '../../net/http/route.js';
 import { beginStream, outletOf, sendHeartbeats } from '../../net/http/streamed-answer.js';
 import type { Call } from '../../rpc/call.js';
 import type { WatchReader } from '../../rpc/retry/watches.js';
@@ -21,6 +14,7 @@ import { badRequest, keyIn, keysIn, wholeOf } from '../json/fields.js';
 import { changesJson } from '../json/json.js';
 import { answer, Changes, flag, listOf, long, number, partial, text } from '../json/schemas.js';
 import { type ApiRequest, type ApiRoute, route } from './route.js';
+import { watchList } from './watch-list.js';
 
 const watchQuery = partial({
   key: text,
@@ -32,6 +26,7 @@ const watchQuery = partial({
   withAuthor: flag,
   puts: flag,
   deletions: flag,
+  progress: flag,
 });
 
 export const watchRoutes: readonly ApiRoute[] = [
@@ -42,45 +37,27 @@ export const watchRoutes: readonly ApiRoute[] = [
     run: watch,
   }),
   route('GET', '/v1/watches', {
-    says: 'List the keys that are watched at this process: paused watches first, then the most watched',
+    says: 'List the keys that are watched at this process, with their clients: stalled and paused watches first, then the most watched',
     // Like a trace, the list shows the keys of other users.
     call: TelemetryService.getTrace,
     answer: answer({
       watched: listOf(
-        answer({ type: text, from: text, to: text, watches: number, paused: number }),
+        answer({
+          type: text,
+          from: text,
+          to: text,
+          watches: number,
+          paused: number,
+          clients: listOf(
+            answer({ address: text, user: text, watches: number, stalledMs: number }),
+          ),
+        }),
       ),
       more: number,
     }),
-    run: listWatches,
+    run: ({ context }) => json(JSON.stringify(watchList(context.watches.list()))),
   }),
 ];
-
-/** Rows in the list of watched keys. Further ones are only counted. */
-const listedMax = 1_000;
-
-function listWatches({ context }: ApiRequest): HttpReply {
-  const rows = new Map<string, { keys: WatchedKeys; watches: number; paused: number }>();
-  for (const { start, isPaused } of context.watches.list()) {
-    const keys = watchedKeys(start);
-    const name = JSON.stringify(keys);
-    const row = rows.get(name) ?? { keys, watches: 0, paused: 0 };
-    rows.set(name, row);
-    row.watches += 1;
-    row.paused += Number(isPaused);
-  }
-  const sorted = [...rows.values()].sort((a, b) => b.paused - a.paused || b.watches - a.watches);
-  const watched = sorted.slice(0, listedMax).map(({ keys, ...counts }) => {
-    const from = keys.type === 'key' ? keys.name : keys.type === 'prefix' ? keys.prefix : keys.from;
-    const to = (keys.type === 'range' && keys.to) || '';
-    return {
-      type: keys.type,
-      from: toBase64(fromMapKey(from)),
-      to: toBase64(fromMapKey(to)),
-      ...counts,
-    };
-  });
-  return json(JSON.stringify({ watched, more: sorted.length - watched.length }));
-}
 
 function watch({ context, call, query, encodedQuery }: ApiRequest<typeof watchQuery>): HttpStream {
   const { watches, limits, clock } = context;
@@ -114,6 +91,7 @@ function watch({ context, call, query, encodedQuery }: ApiRequest<typeof watchQu
       context.meter?.opened(call);
       const reader = new HttpReader(response, isEvents ? events : lines, window, call);
       const open = watches.open(start, reader);
+      if (query.progress) open.askProgress((revision) => reader.tell([], revision));
       sendHeartbeats(response, clock, () => reader.progress());
       response.on('close', () => open.close());
     },

@@ -27,7 +27,8 @@ export function archiveReport({ participants }: Situation): ArchiveReport | null
   const tail = participants.findLast(({ member }) => holdsPlace(member));
   const [archive] = [tail, ...participants].flatMap((each) => each?.heard?.vitals?.archive ?? []);
   if (archive === undefined) return null;
-  const shipping = tail?.heard?.vitals?.archive?.shipping;
+  // The last report of a dead tail says nothing of the commits after it.
+  const shipping = tail?.isDown ? undefined : tail?.heard?.vitals?.archive?.shipping;
   const timeText = (ms = Number.NaN): string | null => new Date(ms).toJSON();
   return {
     url: archive.url,

@@ -7,10 +7,11 @@ import type {
 import { roleOf } from '../../model/view.js';
 import { type Rates, ratesOfSlots, slotMs, type TrafficSlot } from '../../telemetry/traffic.js';
 import { stateName } from '../../telemetry/view-spans.js';
+import { type PausesReport, pausesReport } from './pauses.js';
 import type { NodeRow } from './report.js';
 
 /** GET /v1/recent. Times are milliseconds since 1970, and each list has the oldest first. */
-export interface RecentReport {
+export interface RecentReport extends PausesReport {
   /** By the clock of the server that answers. */
   readonly now: number;
   readonly views: readonly { readonly at: number; readonly nodes: readonly PastNode[] }[];
@@ -24,7 +25,7 @@ export type PastNode = Pick<NodeRow, 'id' | 'state' | 'role' | 'spare' | 'draine
 
 /** @param changes of each coordinator that has answered */
 export function recentReport(
-  changes: readonly RecentChangesResponse[],
+  changes: readonly (RecentChangesResponse & { readonly arrivedAt?: number })[],
   traffic: readonly TrafficSlot[],
   now: number,
 ): RecentReport {
@@ -42,6 +43,9 @@ export function recentReport(
       ({ at }) => Math.floor(at / slotMs),
     ),
     rates: ratesOfSlots(traffic),
+    ...pausesReport(
+      changes.flatMap(({ pauses, arrivedAt = now }) => (pauses ? { ...pauses, arrivedAt } : [])),
+    ),
   };
 }
 

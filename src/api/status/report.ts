@@ -8,9 +8,10 @@ import {
   type ReplicaStatus,
   type Slowness,
 } from '../../gen/keychaindb/v1/coordinator.js';
-import { isServing, roleOf } from '../../model/view.js';
+import { isServing, kindOf, roleOf } from '../../model/view.js';
 import { stateName } from '../../telemetry/view-spans.js';
 import { type ArchiveReport, archiveProblems, archiveReport } from './archive.js';
+import { type AvailabilityReport, availabilityReport } from './availability.js';
 import { chainProblems, lengthAdvice } from './chain-problems.js';
 import { coordinatorProblems } from './coordinator-problems.js';
 import { type CopiesReport, copiesProblems, copiesReport, minimumAdvice } from './copies.js';
@@ -39,6 +40,7 @@ export interface StatusReport {
   /** The zones that the chain stays in, head first; empty: any. */
   readonly zones: readonly string[];
   readonly copies: CopiesReport;
+  readonly availability: AvailabilityReport;
   /** The coordinators' leader; empty: none. */
   readonly leader: string;
   readonly term: string;
@@ -73,6 +75,8 @@ export interface NodeRow {
   readonly id: string;
   readonly address: string;
   readonly state: string;
+  /** What the member is (S3). */
+  readonly kind: ReturnType<typeof kindOf>;
   /** An operator took the node out: this process is not taken in again. */
   readonly drained: boolean;
   /** The node is a read replica, and is in the chain only while that is shorter than its length. */
@@ -187,6 +191,7 @@ export function statusReport(
     length: view?.length ?? 0,
     zones: view?.zones?.names ?? [],
     copies: copiesReport(situation),
+    availability: availabilityReport(situation, found),
     leader: cluster.leader,
     term: String(cluster.term),
     noSpace: noSpaceOf(chain),
@@ -267,6 +272,7 @@ function nodeRow({ member, heard }: Participant, chain: ChainStatusResponse): No
   return {
     ...{ id, address, state: stateName(member.state), role: roleOf(member, { members }) },
     ...{ drained, spare, surplus: member.surplus === true, zone, note },
+    kind: kindOf(member),
     replica: heard?.replica ?? null,
     incarnation: String(incarnation),
     since: since === 0 ? '' : new Date(since).toISOString(),

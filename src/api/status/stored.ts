@@ -18,7 +18,7 @@ import {
   step,
 } from './problems.js';
 
-/* V5: the status when no coordinator answers. One server tells what its node has stored, and nothing is known of the other nodes. */
+/* V5: the status when no coordinator knows the chain. One server tells what its node has stored, and nothing is known of the other nodes. */
 
 export type OwnNode = Pick<
   NodeStatus,
@@ -61,14 +61,23 @@ export function silentGroup({ view, stored }: ChainStatusResponse): ClusterStatu
 
 export function storedProblem(situation: Situation): Problem {
   const { chain, cluster } = situation;
-  const ids = cluster.coordinators.map(({ id }) => id).sort();
   const { id = '', revision = 0 } = chain.nodes[0] ?? {};
-  const message = `${id} reaches none of the servers that vote (${ids.join(', ')}), and shows the cluster as it has last seen it. Its copy has revision ${revision}`;
+  const silent = cluster.coordinators.flatMap(({ id, answered }) => (answered ? [] : id)).sort();
+  const reach =
+    silent.length === cluster.coordinators.length
+      ? `reaches none of the servers that vote (${silent.join(', ')})`
+      : `finds no leader${silent.length === 0 ? '' : `, gets no answer from ${silent.join(' and ')}`}`;
+  const message = `${id} ${reach}, and shows the cluster as it has last seen it. Its copy has revision ${revision}`;
+  const first =
+    silent.length === 0
+      ? 'wait for the election; if it does not end, check the network between the servers'
+      : `start these servers, or repair the network between them and ${id}`;
+  const recovery = irreversible(
+    'if they are lost for good, go on with the servers that are left',
+    clientCommand(situation, ['recover'], []),
+  );
   return persistent('no-leader', '', message, [
-    step(`start these servers, or repair the network between them and ${id}`),
-    irreversible(
-      'if they are lost for good, go on with the servers that are left',
-      clientCommand(situation, ['recover'], []),
-    ),
+    step(first),
+    ...(silent.length === 0 ? [] : [recovery]),
   ]);
 }

@@ -1,17 +1,13 @@
 import { archiveText } from '../../api/status/archive.js';
+import { askStatus } from '../../api/status/asking.js';
 import type { NodeRow, StatusReport } from '../../api/status/report.js';
 import { statusReport } from '../../api/status/report.js';
-import { silentGroup } from '../../api/status/stored.js';
 import { every, pause, systemClock } from '../../base/clock.js';
 import { isUnanswered, KeychainError } from '../../base/errors.js';
 import { exitCodes } from '../../base/exit-codes.js';
 import { say, textFor } from '../../base/terminal-text.js';
 import { clusterVerbs } from '../../client/cluster-verbs.js';
-import {
-  type ChainStatusResponse,
-  CoordinatorService,
-} from '../../gen/keychaindb/v1/coordinator.js';
-import type { ClusterVerbs } from '../../rpc/retry/cluster-verbs.js';
+import { CoordinatorService } from '../../gen/keychaindb/v1/coordinator.js';
 import type { FlagsOf } from '../flags/command.js';
 import { command, group } from '../flags/command.js';
 import { durationTo } from '../flags/parsers.js';
@@ -131,7 +127,7 @@ interface Seen {
   readonly table: string;
 }
 
-/** @param orStored if no coordinator answers, ask a server for its stored view (V5) */
+/** @param orStored if no coordinator knows the chain, ask a server for its stored view (V5) */
 type Look = (orStored?: boolean) => Promise<Seen>;
 
 async function looking(
@@ -149,13 +145,9 @@ async function looking(
   });
   try {
     return await work(async (orStored = false) => {
-      const [chain, cluster] = await Promise.all([
-        verbs.chainStatus(timeoutMs),
-        verbs.status(timeoutMs),
-      ])
+      const stored = () => verbs.call(CoordinatorService.chainStatus, { stored: true }, storedMs);
+      const { chain, cluster } = await askStatus(verbs, timeoutMs, orStored ? stored : undefined)
         .catch(async (error: unknown) => {
-          const stored = orStored && isUnanswered(error) ? await askStored(verbs) : undefined;
-          if (stored !== undefined) return [stored, silentGroup(stored)] as const;
           const reasons = isUnanswered(error)
             ? await waitReasons(flags.endpoints, connectorOf(flags))
             : [];
@@ -174,13 +166,6 @@ async function looking(
   } finally {
     verbs.close();
   }
-}
-
-async function askStored(verbs: ClusterVerbs): Promise<ChainStatusResponse | undefined> {
-  const answer = await verbs
-    .call(CoordinatorService.chainStatus, { stored: true }, storedMs)
-    .catch(() => undefined);
-  return answer?.stored && answer;
 }
 
 /** Exit code 6 if there is a problem. */

@@ -109,8 +109,11 @@ export class Archiver {
       this.#working().takeSnapshot(init, timeoutMs),
     ),
     unary(ArchiveService.listTimelines, async () => {
-      const { timeline, summary } = this.#working();
-      return { timelines: [...(await this.#othersOf(timeline)), summary] };
+      const { timeline, summary, unreadable } = this.#working();
+      // An archive that was emptied has lost the other timelines, too.
+      if (unreadable !== undefined) this.#others = undefined;
+      const others = unreadable === undefined ? await this.#othersOf(timeline) : [];
+      return { timelines: [...others, summary] };
     }),
   ];
 

@@ -95,6 +95,7 @@ export class Logins {
   watch(watches: Pick<ResumingWatches, 'open'>, start: WatchStart, reader: WatchReader): OpenWatch {
     const { audit, meter } = this.#options;
     const audited: WatchReader = {
+      clientAddress: reader.clientAddress,
       isFull: (changes) => reader.isFull(changes),
       tell: (changes, revision) => {
         meter?.told(start, changes);

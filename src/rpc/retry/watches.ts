@@ -17,7 +17,7 @@ import { Backoff } from './backoff.js';
 
 /** What one watch tells its reader. */
 export interface WatchReader {
-  /** host:port, for the audit log of a proxy. */
+  /** host:port, for the audit log of a proxy and its list of watches. */
   readonly clientAddress?: string | undefined;
   /**
    * The reader doesn't keep up: it gets nothing more until `resume` is called.
@@ -66,6 +66,9 @@ export interface ListedWatch {
   readonly start: WatchStart;
   /** Its reader is slow, or no process serves it. */
   readonly isPaused: boolean;
+  /** For how long it has been paused because of its reader. */
+  readonly fullMs: number;
+  readonly clientAddress: string | undefined;
 }
 
 export interface ResumingWatchesOptions {
@@ -93,6 +96,8 @@ interface Watch {
   next: number;
   /** The id on the present stream; 0: the watch isn't there. */
   id: number;
+  /** Monotonic milliseconds since which it is paused because of its reader. */
+  fullSince: number | undefined;
   /** A process has accepted the watch. */
   isAccepted: boolean;
   parts: WholeRevisions;
@@ -167,7 +172,11 @@ export class ResumingWatches implements Watching {
   }
 
   *list(): Iterable<ListedWatch> {
-    for (const { start, id } of this.#watches) yield { start, isPaused: id === 0 };
+    const now = this.#options.clock.monotonic();
+    for (const { start, id, reader, fullSince = now } of this.#watches) {
+      const { clientAddress } = reader;
+      yield { start, isPaused: id === 0, fullMs: now - fullSince, clientAddress };
+    }
   }
 
   open(start: WatchStart, reader: WatchReader, login?: WatchLogin): OpenWatch {
@@ -181,6 +190,7 @@ export class ResumingWatches implements Watching {
       isRenewing: false,
       next: start.revision,
       id: 0,
+      fullSince: undefined,
       parts: new WholeRevisions(),
       asked: [],
       toAsk: [],
@@ -195,6 +205,7 @@ export class ResumingWatches implements Watching {
     return {
       resume: () => {
         if (!this.#watches.has(watch) || watch.id !== 0) return;
+        watch.fullSince = undefined;
         if (this.#resumed.size === 0) queueMicrotask(() => this.#beginResumed());
         this.#resumed.add(watch);
       },
@@ -223,9 +234,11 @@ export class ResumingWatches implements Watching {
       closed: () => queueMicrotask(() => this.#lost(channel)),
     });
     this.#channel = channel;
-    if (channel !== undefined) {
-      this.#begin([...this.#watches].filter(({ reader }) => !reader.isFull()));
-    }
+    if (channel === undefined) return;
+    const now = this.#options.clock.monotonic();
+    for (const watch of this.#watches)
+      watch.fullSince = watch.reader.isFull() ? (watch.fullSince ?? now) : undefined;
+    this.#begin([...this.#watches].filter(({ fullSince }) => fullSince === undefined));
   }
 
   /** The present process serves no longer: another one goes on. */
@@ -390,6 +403,7 @@ export class ResumingWatches implements Watching {
       // The watch lacks nothing before these changes, so a compaction up to there does not end it.
       // A reader may wait for a message without changes, though: it comes again if the watch stays where it was.
       watch.next = part.changes[0]?.revision ?? (watch.next || next);
+      watch.fullSince = this.#options.clock.monotonic();
       this.#leave(watch);
       if (watch.token !== undefined) this.#useTokensSoon();
       return;

@@ -208,7 +208,7 @@ export class ProxyRole {
         this.#host.network.call(near.address, CoordinatorService.chainStatus, asked, { timeoutMs })
       );
     const { seen, self, ledger } = here.node.current?.state ?? {};
-    if (!seen || !self || !ledger || here.coordinator !== undefined) return undefined;
+    if (!seen || !self || !ledger) return undefined;
     const { id, incarnation } = self;
     const log = { index: ledger.last.index, watermark: ledger.watermark.index };
     const own = { id, incarnation, ...log, revision: ledger.committedRevision, version: version() };

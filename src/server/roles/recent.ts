@@ -13,15 +13,16 @@ import type { Host } from '../host.js';
 /** A coordinator that does not answer in this time, or lacks the method, adds nothing. */
 const timeoutMs = 1_000;
 
-/** The last hour: views and elections from the coordinators at these addresses, and the traffic of this server. */
+/** The last hour: views, elections and pauses from the coordinators at these addresses, and the traffic of this server. */
 export async function askRecent(
   host: Host,
   coordinators: readonly string[],
 ): Promise<RecentReport> {
   const { network, clock, siblings, telemetry } = host;
-  const { answers } = await askAll(coordinators, (address) =>
-    network.call(address, ServerService.recentChanges, {}, { timeoutMs }),
-  );
+  const { answers } = await askAll(coordinators, async (address) => ({
+    ...(await network.call(address, ServerService.recentChanges, {}, { timeoutMs })),
+    arrivedAt: clock.wall(),
+  }));
   const traffic = (await siblings?.traffic()) ?? telemetry.traffic.slots;
   return recentReport(answers, traffic, clock.wall());
 }
@@ -49,5 +50,8 @@ export function recordChanges(
 }
 
 export function recentMethod(recent: RecentChanges, clock: Clock): Method {
-  return unary(ServerService.recentChanges, async () => recent.until(clock.wall()));
+  return unary(ServerService.recentChanges, async () => ({
+    ...recent.until(clock.wall()),
+    pauses: recent.pauses.until(clock.monotonic()),
+  }));
 }

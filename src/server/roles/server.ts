@@ -57,6 +57,7 @@ import { type NodePlan, NodeRole } from './node.js';
 import { ProxyRole, type RolesHere } from './proxy.js';
 import { Recovery, type RecoveryParts } from './recovery.js';
 import { Rivals } from './rivals.js';
+import { withStoredStatus } from './stored-status.js';
 import { WitnessRole, witnessNotice } from './witness.js';
 
 /** A process that listens. It handles no signals. */
@@ -488,7 +489,11 @@ class Server {
       flag: this.#own.probes === undefined ? '--listen' : '--peer-listen',
       methods: [
         // A server without a coordinator passes questions about the cluster on, so that every server can be named in a list.
-        ...(coordinator?.methods ?? (proxy === undefined ? [] : relayedToPeers(proxy))),
+        ...(coordinator
+          ? withStoredStatus(coordinator.methods, proxy?.storedStatus)
+          : proxy === undefined
+            ? []
+            : relayedToPeers(proxy)),
         ...(this.#witness && !coordinator ? peerRefusals(this.#config.id, () => undefined) : []),
         meetMethod(this.#own, (request) => this.#rivals?.called(request)),
         ...(node?.methods ?? []),

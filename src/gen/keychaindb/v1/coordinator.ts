@@ -494,8 +494,8 @@ export interface TransferLeadershipResponse {
 
 export interface ChainStatusRequest {
   /**
-   * For the case that no coordinator answers: a server answers from the view that its node has stored (V5). Coordinators, separate
-   * proxies ignore it.
+   * For the case that no coordinator knows the chain: a server answers from the view that its node has stored (V5). Separate
+   * coordinators and proxies ignore it.
    */
   readonly stored?: boolean | undefined;
 }

@@ -44,6 +44,27 @@ export interface RecentChangesResponse {
   readonly views: readonly PastView[];
   readonly elections: readonly PastElection[];
   readonly lags: readonly PastLag[];
+  /** Absent: the coordinator has not heard a working chain since it started, or is of 0.6.0. */
+  readonly pauses?: PastPauses | undefined;
+}
+
+/** The times in which this coordinator did not hear a chain that can commit. */
+export interface PastPauses {
+  /** The list is complete for so many milliseconds back. */
+  readonly watchedMs: number;
+  readonly pauses: readonly PastPause[];
+}
+
+export interface PastPause {
+  readonly fromAgoMs: number;
+  /** Absent: the pause lasts. */
+  readonly toAgoMs?:
+    | number
+    | undefined;
+  /** The members that were silent, or were evicted. */
+  readonly lost: readonly string[];
+  /** The view had fewer copies than its minimum. */
+  readonly wasShort: boolean;
 }
 
 export interface PastView {
@@ -246,7 +267,7 @@ export const RecentChangesRequest: MessageFns<RecentChangesRequest> = {
 };
 
 function createBaseRecentChangesResponse(): RecentChangesResponse {
-  return { views: [], elections: [], lags: [] };
+  return { views: [], elections: [], lags: [], pauses: undefined };
 }
 
 export const RecentChangesResponse: MessageFns<RecentChangesResponse> = {
@@ -259,6 +280,9 @@ export const RecentChangesResponse: MessageFns<RecentChangesResponse> = {
     }
     for (const v of message.lags) {
       PastLag.encode(v!, writer.fork(26)).join();
+    }
+    if (message.pauses !== undefined) {
+      PastPauses.encode(message.pauses, writer.fork(34)).join();
     }
     return writer;
   },
@@ -298,6 +322,150 @@ export const RecentChangesResponse: MessageFns<RecentChangesResponse> = {
             }
 
             reader.countItem(); message.lags.push(PastLag.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.pauses = PastPauses.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBasePastPauses(): PastPauses {
+  return { watchedMs: 0, pauses: [] };
+}
+
+export const PastPauses: MessageFns<PastPauses> = {
+  encode(message: PastPauses, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.watchedMs !== 0) {
+      writer.double(9, message.watchedMs);
+    }
+    for (const v of message.pauses) {
+      PastPause.encode(v!, writer.fork(18)).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PastPauses {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePastPauses() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 9) {
+              break;
+            }
+
+            message.watchedMs = reader.double();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            reader.countItem(); message.pauses.push(PastPause.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBasePastPause(): PastPause {
+  return { fromAgoMs: 0, toAgoMs: undefined, lost: [], wasShort: false };
+}
+
+export const PastPause: MessageFns<PastPause> = {
+  encode(message: PastPause, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.fromAgoMs !== 0) {
+      writer.double(9, message.fromAgoMs);
+    }
+    if (message.toAgoMs !== undefined) {
+      writer.double(17, message.toAgoMs);
+    }
+    for (const v of message.lost) {
+      writer.string(26, v!);
+    }
+    if (message.wasShort !== false) {
+      writer.bool(32, message.wasShort);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PastPause {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePastPause() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 9) {
+              break;
+            }
+
+            message.fromAgoMs = reader.double();
+            continue;
+          }
+          case 2: {
+            if (tag !== 17) {
+              break;
+            }
+
+            message.toAgoMs = reader.double();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            reader.countItem(); message.lost.push(reader.string());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.wasShort = reader.bool();
             continue;
           }
         }
