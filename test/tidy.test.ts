@@ -131,7 +131,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
     'copy/backup',
     'migrate',
   ],
-  console: ['api', 'telemetry', 'copy/undo', 'net/http'],
+  console: ['api', operations, 'telemetry', 'client', 'copy/past', 'copy/undo', 'net/http'],
   server: [
     auth,
     operations,

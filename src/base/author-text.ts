@@ -19,3 +19,22 @@ export function authorText({ user, address, certificate, via, reason }: ShownAut
   const client = words.filter(Boolean).join(' ');
   return [reason, client].filter(Boolean).join(' by ') || '-';
 }
+
+/** Characters of a name that are recorded. */
+export const authorNameMax = 128;
+
+/** The shortest name by which `isBy` selects this author; undefined: the cluster itself has made the change. */
+export function authorName({ user, certificate, address }: ShownAuthor = {}): string | undefined {
+  return user ?? certificate ?? address;
+}
+
+/**
+ * Does `--by` select this author? It takes a name, an address, or both as the tools print them. A certificate names the author only if no
+ * user does. A server on the way is no author.
+ */
+export function isBy(author: ShownAuthor | undefined, name: string): boolean {
+  if (author === undefined) return false;
+  const { certificate, user = certificate, address } = author;
+  if (user === name.slice(0, authorNameMax) || address === name) return true;
+  return name.includes(' ') && [authorText(author), authorText({ user, address })].includes(name);
+}

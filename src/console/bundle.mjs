@@ -13,6 +13,15 @@ const from = new URL('./', import.meta.url);
 const root = new URL('../../', from);
 const to = new URL('dist/src/console/page/', root);
 
+/** The page runs the code of `keychaindb undo`, whose only need of Node is this module. */
+const bytesOfBrowser = {
+  name: 'bytes of the browser',
+  setup: ({ onResolve }) =>
+    onResolve({ filter: /\/base\/bytes\.js$/ }, () => ({
+      path: fileURLToPath(new URL('page/bytes.ts', from)),
+    })),
+};
+
 const { outputFiles, metafile } = await build({
   metafile: true,
   entryPoints: ['main.tsx', 'icon.svg'].map((name) => fileURLToPath(new URL(`page/${name}`, from))),
@@ -23,6 +32,7 @@ const { outputFiles, metafile } = await build({
   ...{ jsx: 'automatic', jsxImportSource: 'preact', legalComments: 'none' },
   // The types of the page are checked by `npm run check`.
   tsconfigRaw: {},
+  plugins: [bytesOfBrowser],
   loader: { '.woff2': 'file', '.svg': 'copy' },
 });
 

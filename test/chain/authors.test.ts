@@ -1,5 +1,5 @@
 import t from 'tap';
-import { authorText } from '../../src/base/author-text.js';
+import { authorText, isBy } from '../../src/base/author-text.js';
 import { noBytes } from '../../src/base/bytes.js';
 import { Authors, sendersAt } from '../../src/chain/requests/authors.js';
 import { Access } from '../../src/gen/keychaindb/v1/auth.js';
@@ -11,7 +11,6 @@ import {
 } from '../../src/gen/keychaindb/v1/kv.js';
 import { Author } from '../../src/gen/keychaindb/v1/log.js';
 import { tokenOf } from '../../src/model/auth/token.js';
-import { isBy } from '../../src/model/operations/author.js';
 import { askedOf, responseTo, withRequestId } from '../../src/model/operations/lookup.js';
 import type { AskedWrite } from '../../src/model/operations/operation.js';
 import { enableUsers, SimClient } from '../../tools/lab/sim/client.js';

@@ -3,7 +3,7 @@ import { authJson } from '../../src/api/json/auth-json.js';
 import { noBytes } from '../../src/base/bytes.js';
 import { type TraceSpan, wayOf } from '../../src/console/model/hops.js';
 import { holdersIn, queuesAmong } from '../../src/console/model/locks.js';
-import { countsIn, notableIn, ratesBetween } from '../../src/console/model/request-rates.js';
+import { countsIn, ratesBetween } from '../../src/console/model/request-rates.js';
 import { readableRanges } from '../../src/console/model/rights.js';
 import { Access } from '../../src/gen/keychaindb/v1/auth.js';
 import { GetAuthResponse } from '../../src/gen/keychaindb/v1/kv.js';
@@ -32,7 +32,6 @@ t.test('two looks at /metrics give the rates and latencies in between', async (t
   const now = await look(2_000);
   const rates = ratesBetween(before, now);
   t.match(rates, { writesPerSecond: 50, readsPerSecond: 0.5 });
-  t.equal(notableIn(now) - notableIn(before), 1, 'one has failed: an absent key is an answer');
   t.ok((rates?.writeP50 ?? 0) >= 1 && (rates?.writeP50 ?? 0) <= 2.5, `${rates?.writeP50}`);
   t.ok((rates?.writeP99 ?? 0) <= 2.5, `${rates?.writeP99}`);
   const anew = countsIn('', 4_000);
@@ -68,7 +67,11 @@ t.test(
       way?.hops.map(({ role, whole }) => `${role} ${whole.from}-${whole.to}`),
       ['proxy 0-100', 'head 10-90', 'tail 30-80'],
     );
-    t.match(way, { revision: '7', lengthUs: 100, startUs: 100 });
+    t.match(way, { revision: '7', lengthUs: 100, startUs: 100, isWhole: true });
+    const ends = ['head', 'tail'].map((role, at) =>
+      span('chain.apply', role, '', [0, 1], { position: 2 * at, role }),
+    );
+    t.equal(wayOf(ends)?.isWhole, false, 'the middle node is missing');
     t.same(way?.hops[1]?.syncs, { from: 15, to: 40 });
     t.same(way?.hops[2]?.acknowledges, { from: 75, to: 80 });
     t.equal(wayOf([span('raft.election', 'e', '', [0, 1])]), undefined);

@@ -16,6 +16,9 @@ function line(revision: number, keys: readonly string[], author: ShownAuthor = {
   const changes = keys.map((key) => ({
     key: btoa(key.replace(/^-/, '')),
     deleted: key.startsWith('-'),
+    revision: String(revision),
+    createRevision: '1',
+    version: '1',
     value: btoa('v'),
     time: timeOf(revision),
     author,

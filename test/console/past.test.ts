@@ -2,7 +2,7 @@ import t from 'tap';
 import { recentReport } from '../../src/api/status/recent.js';
 import { noBytes } from '../../src/base/bytes.js';
 import { joined, pastOf, withNewest } from '../../src/console/model/past.js';
-import { happeningsOf, writeGapsOf } from '../../src/console/model/time-line.js';
+import { happeningsOf } from '../../src/console/model/time-line.js';
 import { changesMax, RecentChanges } from '../../src/coordinator/recent-changes.js';
 import { Member, MemberState, View } from '../../src/gen/keychaindb/v1/coordinator.js';
 import { RequestMeter } from '../../src/telemetry/request-meter.js';
@@ -32,9 +32,9 @@ t.test(
     restarted.statusSeen({ term: 2, leader: 'b', role: 'follower' }, 7_000);
     restarted.viewApplied(view(3, 'b', 'a'), 8_000);
     const report = recentReport([witness.until(9_000), restarted.until(9_000)], [], 9_000);
-    const { samples, elections } = pastOf(report, { sentAt: 109_000, cameAt: 109_900 });
+    const past = pastOf(report, { sentAt: 109_000, cameAt: 109_900 });
     t.same(
-      happeningsOf(samples, elections).map(({ at, text }) => `${at} ${text}`),
+      happeningsOf({ ...past, now: 109_000, present: [] }).map(({ at, text }) => `${at} ${text}`),
       [
         '108000 b is now the only node',
         '108000 c, the tail, was removed',
@@ -44,15 +44,11 @@ t.test(
       ],
     );
     t.equal(
-      pastOf(report, { sentAt: 8_000, cameAt: 11_000 }).samples[0]?.at,
+      pastOf(report, { sentAt: 8_000, cameAt: 11_000 }).views[0]?.at,
       1_000,
       'a slow response',
     );
-    t.same(
-      writeGapsOf(samples),
-      [{ from: 105_000, to: 105_000, lost: 'a' }],
-      'no length is guessed',
-    );
+    t.match(past, { pauses: { length: 0 }, knownSince: null }, 'no pause is guessed');
   },
 );
 

@@ -1,102 +1,78 @@
 import t from 'tap';
-import type { NodeRow, StatusReport } from '../../src/api/status/report.js';
+import type { NodeRow } from '../../src/api/status/report.js';
 import { replicasBySource } from '../../src/console/model/replicas.js';
-import {
-  happeningsOf,
-  lanesOf,
-  type Sample,
-  writeGapsOf,
-} from '../../src/console/model/time-line.js';
+import { type History, happeningsOf, lanesOf } from '../../src/console/model/time-line.js';
 
 type Node = Partial<NodeRow> & Pick<NodeRow, 'id'>;
 
-/** An answer in which the nodes serve, if they don't say otherwise. */
-function sample(
-  at: number,
-  epoch: string,
-  ...nodes: readonly Node[]
-): Sample & { report: StatusReport } {
-  const rows = nodes.map((node) => ({
-    ...{ state: 'SERVING', role: '', drained: false, silentMs: 50, activeEpoch: epoch },
-    ...node,
-  }));
-  return { at, report: { epoch, nodes: rows } as unknown as StatusReport };
+/** The nodes serve, if they don't say otherwise. */
+function rows(...nodes: readonly Node[]): readonly NodeRow[] {
+  return nodes.map((node) => ({ state: 'SERVING', role: '', drained: false, ...node }) as NodeRow);
+}
+
+/** @param views by their times */
+function history(
+  views: Readonly<Record<number, readonly Node[]>>,
+  more: Partial<History> = {},
+): History {
+  return {
+    views: Object.entries(views).map(([at, nodes]) => ({ at: Number(at), nodes: rows(...nodes) })),
+    pauses: [],
+    elections: [],
+    present: [],
+    now: 600_000,
+    ...more,
+  };
 }
 
 const [head, tail] = [
   { id: 'a', role: 'head' },
   { id: 'b', role: 'tail' },
 ];
-const lost = { id: 'a', state: 'OFFLINE', silentMs: null, activeEpoch: null };
 
-t.test('a head that dies stops the writes until the others go on without it', async (t) => {
-  const samples = [
-    sample(1_000, '3', head, tail),
-    sample(2_000, '3', { ...head, silentMs: 700 }, tail),
-    sample(2_500, '4', { id: 'b', role: 'only', activeEpoch: '3' }, lost),
-    sample(3_000, '4', { id: 'b', role: 'only' }, lost),
+t.test('the events are those of the views, and the pauses that the servers state', async (t) => {
+  const views = {
+    0: [head, tail],
+    2500: [
+      { id: 'b', role: 'only' },
+      { id: 'a', state: 'OFFLINE' },
+    ],
+  };
+  const pauses = [
+    { from: 1_300, to: 3_000, lost: ['a'], wasShort: false },
+    { from: 9_000, to: null, lost: [], wasShort: true },
   ];
-  t.same(writeGapsOf(samples), [{ from: 1_300, to: 3_000, lost: 'a' }]);
   t.same(
-    happeningsOf(samples).map(({ at, text }) => `${at} ${text}`),
+    happeningsOf(history(views, { pauses })).map(({ at, text }) => `${at} ${text}`),
     [
-      '3000 Writes go on, after at most 1.7 s',
+      '9000 Writes stopped: the chain had too few copies',
+      '3000 Writes went on after a pause of 1.7 s: the chain lost a',
       '2500 b is now the only node',
-      '2500 a was evicted from the chain',
-      '2000 a, the head, is silent',
+      '2500 a, the head, was evicted from the chain',
     ],
   );
-  t.same(writeGapsOf(samples.slice(0, 3)), [{ from: 1_300, to: undefined, lost: 'a' }]);
-});
-
-t.test('a node that is lost between two answers was heard last in the first one', async (t) => {
-  const samples = [
-    sample(1_000, '3', head, tail),
-    sample(1_500, '4', { id: 'b', role: 'only' }, lost),
-  ];
-  t.same(writeGapsOf(samples), [{ from: 950, to: 1_500, lost: 'a' }]);
-});
-
-t.test('an order, a join and a coordinator that has heard nobody yet stop no write', async (t) => {
-  const drained = { ...lost, drained: true };
-  t.same(writeGapsOf([sample(0, '3', head, tail), sample(500, '4', tail, drained)]), []);
-  const joining = { id: 'c', state: 'JOINING', activeEpoch: '3' };
-  t.same(writeGapsOf([sample(0, '3', head, tail), sample(500, '4', head, tail, joining)]), []);
-  const unheard = { ...tail, silentMs: null };
-  t.same(writeGapsOf([sample(0, '3', head, tail), sample(500, '3', head, unheard)]), []);
 });
 
 t.test('a lane shows each time in which a node did not change', async (t) => {
-  const samples = [
-    sample(0, '3', head, tail),
-    sample(500, '3', head, tail),
-    { at: 1_000, report: undefined },
-    sample(1_500, '4', { ...tail, role: 'only' }),
-  ];
-  t.same(lanesOf(samples), [
-    {
-      id: 'a',
-      stretches: [
-        { from: 0, to: 1_000, phase: 'serves', role: 'head' },
-        { from: 1_000, to: 1_500, phase: 'unknown', role: '' },
-        { from: 1_500, to: 1_500, phase: 'out', role: '' },
-      ],
-    },
-    {
-      id: 'b',
-      stretches: [
-        { from: 0, to: 1_000, phase: 'serves', role: 'tail' },
-        { from: 1_000, to: 1_500, phase: 'unknown', role: '' },
-        { from: 1_500, to: 1_500, phase: 'serves', role: 'only' },
-      ],
-    },
-  ]);
+  const views = { 0: [head, tail], 500: [head, tail], 1500: [{ ...tail, role: 'only' }] };
+  t.same(
+    lanesOf(history(views)).map(({ stretches }) =>
+      stretches.map(({ from, to, phase, role }) => `${from}-${to} ${role || phase}`),
+    ),
+    [
+      ['0-1500 head', '1500-600000 out'],
+      ['0-1500 tail', '1500-600000 only'],
+    ],
+  );
 });
 
-t.test('a silence that is older than the page begins with the last heartbeat', async (t) => {
-  const past = { ...sample(0, '3', head), isPast: true };
-  const seen = sample(600_000, '3', { ...head, silentMs: 500_000 });
-  t.match(happeningsOf([past, seen]), [{ at: 100_000, text: 'a, the head, is silent' }]);
+t.test('a loss that no view records begins with the last heartbeat, or is unknown', async (t) => {
+  const present = rows({ ...head, silentMs: 500_000 }, { ...tail, silentMs: null });
+  const lost = history({ 0: [head, tail] }, { present });
+  t.same(happeningsOf(lost), [
+    { at: 100_000, id: 'a', text: 'a, the head, is silent', tone: 'bad' },
+  ]);
+  t.match(lanesOf(lost)[1]?.stretches.at(-1), { from: 0, phase: 'unknown' });
 });
 
 function replica(id: string, source: string): Node {
@@ -106,16 +82,16 @@ function replica(id: string, source: string): Node {
 t.test(
   'a spare has a lane only if it was in the chain, and leaves it without a loss',
   async (t) => {
-    const samples = [
-      sample(0, '3', head, { id: 'r', role: 'tail', spare: true }, replica('s', 'a')),
-      sample(500, '4', head, replica('r', 'a'), replica('s', 'a')),
-    ];
+    const past = history({
+      0: [head, { id: 'r', role: 'tail', spare: true }, replica('s', 'a')],
+      500: [head, replica('r', 'a'), replica('s', 'a')],
+    });
     t.same(
-      lanesOf(samples).map(({ id }) => id),
+      lanesOf(past).map(({ id }) => id),
       ['a', 'r'],
     );
     t.same(
-      happeningsOf(samples).map(({ text }) => text),
+      happeningsOf(past).map(({ text }) => text),
       ['r, the tail, is now a read replica'],
     );
   },
@@ -124,7 +100,7 @@ t.test(
 t.test('replicas hang off the member at which their feed begins', async (t) => {
   const sources = { r10: 'r9', r9: 'b', x: 'y', y: 'x', z: '' };
   const spares = Object.entries(sources).map(([id, source]) => replica(id, source));
-  const groups = replicasBySource(sample(0, '3', head, tail, ...spares).report.nodes);
+  const groups = replicasBySource(rows(head, tail, ...spares));
   t.same(
     [...groups].map(([source, all]) => `${source}: ${all.map(({ id }) => id)}`),
     ['b: r9,r10', ': x,y,z'],

@@ -1,72 +1,48 @@
-import { readFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
-import { join } from 'node:path';
-import type { Page } from 'playwright-core';
 import t, { type Test } from 'tap';
-import { connect, type KeychainClient } from '../../src/client/client.js';
-import { chromiumPath, errorsOf, startChromium } from '../../tools/lab/browser/chromium.js';
-import { Lab } from '../../tools/lab/processes/cluster.js';
+import type { KeychainClient } from '../../src/client/client.js';
+import {
+  type Scene as AnyScene,
+  barriersIn,
+  fits,
+  inBrowser,
+  sceneAt,
+  tour,
+} from '../support/console-scene.js';
 import { storedByKubernetes } from '../support/kubernetes-objects.js';
+import { startLab } from '../support/labs.js';
 
-t.setTimeout(800_000);
-const path = chromiumPath();
-const skip = path === undefined && 'there is no Chromium: install it, or name it in CHROMIUM';
+/* Everyday work in the console, on three servers. The files beside this one have the bad days. */
 
-const axe = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
+t.setTimeout(900_000);
 
-/** Serious faults that axe finds: missing names, weak contrast, and others. */
-async function barriersIn(page: Page): Promise<readonly string[]> {
-  await page.evaluate(axe);
-  return page.evaluate(
-    `axe.run().then(({ violations }) => violations
-      .filter(({ impact }) => impact === 'serious' || impact === 'critical')
-      .map(({ id, nodes }) => id + ': ' + nodes.map(({ html }) => html).join(' ')))`,
-  );
-}
-
-/** A reader of the console, and another client of the same cluster. */
-interface Scene {
-  readonly lab: Lab;
-  readonly page: Page;
-  readonly client: KeychainClient;
+interface Scene extends AnyScene {
+  /** The first head of the chain. The page is that of another server. */
   readonly head: string;
-  readonly errors: readonly string[];
-  see(text: string | RegExp): Promise<void>;
 }
 
 async function sceneFor(t: Test): Promise<Scene> {
-  const lab = await Lab.start({ servers: 3, hasArchive: true });
-  t.teardown(() => lab.stop());
-  const browser = await startChromium(path ?? '');
-  t.teardown(() => browser.close());
-  const page = await browser.newPage({ viewport: { width: 1280, height: 800 } });
-  const view = await lab.serving(lab.processes.map(({ id }) => id));
-  const head = view.members[0]?.id ?? '';
-  const other = lab.processes.find(({ id }) => id !== head);
-  const client = lab.client({ endpoints: [other?.grpc ?? ''] });
-  const see = (text: string | RegExp) => page.getByText(text).first().waitFor();
-  page.setDefaultTimeout(20_000);
-  const errors = errorsOf(page);
-  await page.goto(`http://${other?.http}`);
-  await see('Healthy');
-  return { lab, page, client, head, errors, see };
+  const lab = await startLab(t, { servers: 3, hasArchive: true });
+  const [head = '', other = ''] = (await lab.serving(lab.ids)).members.map(({ id }) => id);
+  const scene = await sceneAt(t, lab, other);
+  await scene.see('Healthy');
+  return { ...scene, head };
 }
 
 async function losesHead(t: Test, { lab, page, head, see }: Scene): Promise<void> {
   await see('Losing all servers now would cost no write');
   await see('Restorable from revision');
-  await shoot(page, 'cluster');
+  await fits(t, page, 'cluster');
   t.same(await barriersIn(page), []);
   await lab.kill(head);
   // If the head has led the coordinators, the page first calls it silent.
   const evicted = new RegExp(`${head}(, the head,)? was evicted from the chain`);
   await see(evicted);
-  await see(/Writes go on, after at most/);
+  await see(/Writes went on after a pause of/);
   await see(new RegExp(`keychaindb member remove .*${head}`));
   await page.reload();
   await see(evicted);
-  await see(/Writes go on, after at most/);
-  await shoot(page, 'loss');
+  await see(/Writes went on after a pause of/);
+  await fits(t, page, 'loss');
   t.same(await barriersIn(page), []);
   lab.start(head);
   await see(`${head} serves as the tail`);
@@ -82,8 +58,7 @@ async function losesHead(t: Test, { lab, page, head, see }: Scene): Promise<void
   await page.goto(survivor);
 }
 
-async function restoresKeys(t: Test, { page, client, see }: Scene): Promise<void> {
-  const click = (name: string) => page.getByRole('button', { name }).click();
+async function restoresKeys(t: Test, { page, client, see, click }: Scene): Promise<void> {
   const [binary, large] = [Buffer.from('app/\xff', 'latin1'), Buffer.alloc(3 << 19, 0xfe)];
   await client.put(binary, large);
   await client.put('app/a', '{"n":1.10}');
@@ -97,7 +72,7 @@ async function restoresKeys(t: Test, { page, client, see }: Scene): Promise<void
   await see('- new');
   t.match(await page.getByLabel('Local time').inputValue(), /^20.*T/);
   await page.locator('.version time').first().waitFor();
-  await shoot(page, 'past');
+  await fits(t, page, 'past');
   t.same(await barriersIn(page), []);
   await client.put('app/b', 'later');
   await click('Restore 4 keys');
@@ -202,7 +177,7 @@ async function fitsDarkPhone(t: Test, { page }: Scene): Promise<void> {
 
 async function followsWrite(t: Test, { page, client, see }: Scene): Promise<void> {
   await page.getByRole('link', { name: 'Writes' }).click();
-  await page.getByRole('textbox', { name: 'Key' }).fill('greeting');
+  await page.getByRole('textbox', { name: 'Key', exact: true }).fill('greeting');
   await page.getByRole('button', { name: 'Write and follow' }).click();
   for (const part of [/Revision \d+ took/, 'proxy', 'head', 'middle', 'tail']) await see(part);
   t.same(await barriersIn(page), []);
@@ -212,12 +187,6 @@ async function followsWrite(t: Test, { page, client, see }: Scene): Promise<void
   await see('jobs/report');
   t.same(await barriersIn(page), []);
   await lock.release();
-}
-
-/** With SCREENSHOTS=DIR the pages are saved for a look. */
-async function shoot(page: Page, name: string): Promise<void> {
-  const dir = process.env['SCREENSHOTS'];
-  if (dir !== undefined) await page.screenshot({ path: `${dir}/${name}.png`, fullPage: true });
 }
 
 const exactJson = '{"id":1234567890123456789,"rate":1.10,"id":"a, b"}';
@@ -248,7 +217,7 @@ async function fill(client: KeychainClient): Promise<void> {
   for (const _ of [1, 2]) await client.locks.acquire('web/pool', { holders: 2, ttlSeconds: 600 });
 }
 
-async function bearsRealData(t: Test, { page, client, see }: Scene): Promise<void> {
+async function bearsRealData(t: Test, { page, client, see, click, open }: Scene): Promise<void> {
   t.setTimeout(400_000);
   await fill(client);
   const watching = new AbortController();
@@ -259,8 +228,6 @@ async function bearsRealData(t: Test, { page, client, see }: Scene): Promise<voi
       [Symbol.asyncIterator]()
       .next();
   }
-  const open = (place: string) => page.goto(new URL(`#/${place}`, page.url()).href);
-  const click = (name: string) => page.getByRole('button', { name }).first().click();
   await open('keys?key=account');
   await click('Format JSON');
   await click('Save');
@@ -269,9 +236,9 @@ async function bearsRealData(t: Test, { page, client, see }: Scene): Promise<voi
   t.equal(saved, '{\n  "id": 1234567890123456789,\n  "rate": 1.10,\n  "id": "a, b"\n}');
   await click('Diff of revision');
   await page.getByRole('textbox', { name: 'Differences' }).waitFor();
-  await shoot(page, 'diff');
+  await fits(t, page, 'diff');
   await open('writes');
-  await page.getByRole('textbox', { name: 'Key' }).fill('account');
+  await page.getByRole('textbox', { name: 'Key', exact: true }).fill('account');
   await click('Write and follow');
   await see('Nothing was written yet');
   t.match(await client.get('account'), { value: Buffer.from(saved) });
@@ -281,23 +248,15 @@ async function bearsRealData(t: Test, { page, client, see }: Scene): Promise<voi
     [`keys?key=${'<img src=x>'.repeat(20)}`]: 'ports',
     locks: 'A semaphore for 2 holders. 0 clients wait',
     leases: /services\/web-\d+/,
-    usage: '/registry/',
+    usage: 'services/',
     servers: /^\d+ MiB$/,
     watches: '/registry/kind-0/…',
   };
-  for (const width of [400, 1_280]) {
-    await page.setViewportSize({ width, height: 800 });
-    for (const [index, [place, text]] of Object.entries(views).entries()) {
-      const begun = performance.now();
-      await open(place);
-      await see(text);
-      if (place === 'locks') await see('host-1');
-      t.comment(`${place.slice(0, 20)} at ${width}: ${Math.round(performance.now() - begun)} ms`);
-      if (place === 'usage') await see('(other keys)');
-      await page.getByText('measuring').waitFor({ state: 'detached' });
-      t.equal(await page.evaluate('document.documentElement.scrollWidth'), width, place);
-      await shoot(page, `${index}-${width}`);
-    }
+  for (const [index, [place, text]] of Object.entries(views).entries()) {
+    await open(place);
+    await see(text);
+    if (place === 'locks') await see('host-1');
+    await fits(t, page, `real-${index}`);
   }
   await open('keys?prefix=services/');
   await click('Delete prefix');
@@ -314,8 +273,7 @@ async function bearsRealData(t: Test, { page, client, see }: Scene): Promise<voi
   await page.getByText('Decimal id').waitFor({ state: 'detached' });
 }
 
-async function followsChanges(t: Test, { page, client, head, see }: Scene): Promise<void> {
-  const click = (name: string) => page.getByRole('button', { name }).first().click();
+async function followsChanges(t: Test, { page, client, head, see, click }: Scene): Promise<void> {
   const rows = page.locator('.changes > li');
   await page.getByRole('link', { name: 'Changes' }).click();
   await page.getByLabel('Kind').selectOption('Evictions');
@@ -353,75 +311,7 @@ async function followsChanges(t: Test, { page, client, head, see }: Scene): Prom
   await see('Store on disk');
 }
 
-async function undoesOneChange(t: Test, { page, client, see }: Scene): Promise<void> {
-  const click = (name: string) => page.getByRole('button', { name }).first().click();
-  const keys = ['users/1', 'users/10', 'users/2'];
-  const write = (value: string, ...keys: string[]) =>
-    client.txn({ success: keys.map((key) => ({ put: key, value })) });
-  const values = () =>
-    Promise.all(keys.map(async (key) => String(Buffer.from((await client.get(key))?.value ?? []))));
-  await write('old', ...keys);
-  const one = await write('one', 'users/1');
-  const two = await write('two', 'users/1', 'users/2');
-  await write('later', 'users/10');
-  await page.goto(new URL('#/changes?prefix=users/', page.url()).href);
-  await click(`Undo revision ${two.revision}`);
-  await click('Restore 2 keys');
-  await see('Restored 2 of 2 keys');
-  t.same(await values(), ['one', 'later', 'old'], 'a key between those of a transaction stays');
-  await click(`Undo revision ${one.revision}`);
-  await click('Restore 1 key');
-  await see('Restored 1 of 1 key');
-  t.same(await values(), ['old', 'later', 'old'], 'a key is no prefix');
-}
-
-/** Root is logged in. */
-async function losesQuorum(t: Test, { lab, page, see }: Scene): Promise<void> {
-  const others = lab.processes.filter(({ http }) => http !== new URL(page.url()).host);
-  await page.goto(new URL('#/keys?key=elsewhere', page.url()).href);
-  await see('Mod revision');
-  for (const { id } of others) await lab.kill(id);
-  await see('This data may be stale');
-  await page.getByRole('button', { name: 'Log out' }).click();
-  await page.getByLabel('User').fill('root');
-  await page.getByLabel('Password').fill('the-secret-of-root-2');
-  await page.getByRole('button', { name: 'Log in' }).click();
-  await page.getByRole('link', { name: 'feed/' }).waitFor();
-  await page.locator('.version').getByText('127.0.0.1').waitFor();
-  await see('This data may be stale');
-  t.same(await barriersIn(page), []);
-  for (const { id } of others) lab.start(id);
-  await page.getByText('This data may be stale').waitFor({ state: 'detached', timeout: 120_000 });
-}
-
-async function logsIn(t: Test, { lab, page, client }: Scene): Promise<void> {
-  const password = 'the-secret-of-root';
-  await client.auth.addUser('root', password);
-  await client.auth.grantRole('root', 'root');
-  await client.auth.enable();
-  await page.getByRole('link', { name: 'Keys' }).click();
-  await page.getByLabel('User').fill('root');
-  await page.getByLabel('Password').fill(password);
-  t.same(await barriersIn(page), []);
-  await page.getByRole('button', { name: 'Log in' }).click();
-  await page.getByRole('link', { name: 'settings/' }).waitFor();
-  // A new password revokes the token. The view goes on after a login under the same name.
-  await page.getByRole('link', { name: 'Watches' }).click();
-  const root = connect({
-    endpoints: lab.processes.map(({ grpc }) => grpc),
-    user: 'root',
-    password,
-  });
-  t.teardown(() => root.close());
-  await root.auth.setPassword('root', `${password}-2`);
-  await page.getByLabel('User').fill('root');
-  await page.getByLabel('Password').fill(`${password}-2`);
-  await page.getByRole('button', { name: 'Log in' }).click();
-  await page.getByLabel('Password').waitFor({ state: 'detached' });
-}
-
-t.test('the console in a browser', { skip }, async (t) => {
-  t.setTimeout(600_000);
+t.test('the console in a browser', inBrowser, async (t) => {
   const scene = await sceneFor(t);
   await t.test('shows how the chain loses its head', (t) => losesHead(t, scene));
   await t.test('overwrites no faster client, and shows the past', (t) =>
@@ -439,62 +329,10 @@ t.test('the console in a browser', { skip }, async (t) => {
   await t.test('follows changes, hides Secrets, and leads to an undo', (t) =>
     followsChanges(t, scene),
   );
-  await t.test('undoes exactly the keys of a change', (t) => undoesOneChange(t, scene));
+  await t.test('has no panel that fails in a healthy cluster', async (t) => {
+    const fields = { keys: 'key=account', undo: 'prefix=feed/&to=2' };
+    for (const [view, text] of await tour(t, scene, 'healthy', fields))
+      t.notMatch(text, /Stale since|stopped|asks again/, view);
+  });
   t.same(scene.errors, []);
-  await t.test('asks for a login where the cluster needs users', (t) => logsIn(t, scene));
-  await t.test('shows the own data of a server without a quorum', (t) => losesQuorum(t, scene));
-});
-
-t.test('over TLS a user sees only one prefix', { skip }, async (t) => {
-  t.setTimeout(200_000);
-  const lab = await Lab.start({ servers: 1, args: ['--secure'] });
-  t.teardown(() => lab.stop());
-  const file = (name: string): string => join(lab.dir, 'certs', name);
-  lab.tls = { ca: file('ca.crt'), cert: file('admin.crt'), key: file('admin.key') };
-  const client = lab.client();
-  await client.auth.revokePermission('reader', { prefix: '' });
-  await client.auth.grantPermission('reader', 'read', { prefix: 'app/' });
-  for (const key of ['app/a', 'secret/b']) await client.put(key, 'one\r\ntwo\r\n');
-  for (const name of ['app/leader', 'secret/leader'])
-    await client.locks.elect(name, `host of ${name}`, { ttlSeconds: 600 });
-  const browser = await startChromium(path ?? '');
-  t.teardown(() => browser.close());
-  const origin = `https://${lab.named('server-1').grpc}`;
-  const pageOf = (name: string) =>
-    browser.newPage({
-      ignoreHTTPSErrors: true,
-      clientCertificates: [{ origin, certPath: file(`${name}.crt`), keyPath: file(`${name}.key`) }],
-    });
-  const reader = await pageOf('reader');
-  const views = {
-    keys: '2 keys',
-    usage: 'Largest',
-    locks: 'host of app/leader',
-    changes: 'app/a',
-  };
-  for (const [view, text] of Object.entries(views)) {
-    await reader.goto(`${origin}/#/${view}`);
-    await reader.getByText(text).first().waitFor();
-    if (view === 'usage') await reader.getByText('2 keys').waitFor();
-    t.notMatch(await reader.locator('main').textContent(), 'secret', view);
-  }
-  await reader.goto(`${origin}/#/watches`);
-  t.match(await reader.getByRole('alert').textContent(), /operator|root/);
-  const admin = await pageOf('admin');
-  await admin.goto(`${origin}/#/keys?key=app/a`);
-  const save = async (): Promise<Buffer> => {
-    await admin.getByRole('button', { name: 'Save' }).click();
-    await admin.getByText('Saved as').waitFor();
-    return Buffer.from((await client.get('app/a'))?.value ?? []);
-  };
-  await admin.getByRole('textbox', { name: 'Value' }).press('Enter');
-  t.equal(String(await save()), '\r\none\r\ntwo\r\n', 'line endings are kept');
-  const buffer = Buffer.from([0, 255, 13, 10]);
-  await admin.getByLabel('Upload').setInputFiles({ name: 'a', mimeType: 'text/plain', buffer });
-  t.same(await save(), buffer);
-  const [download] = await Promise.all([
-    admin.waitForEvent('download'),
-    admin.getByRole('button', { name: 'Download' }).click(),
-  ]);
-  t.same(readFileSync(await download.path()), buffer);
 });

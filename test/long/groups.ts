@@ -87,7 +87,16 @@ export const groups: Readonly<Record<string, readonly string[]>> = {
     'server-workers',
   ],
   kubernetes: ['chart-values', 'kubernetes', 'chart', 'chart-bad-days', 'chart-sequences'],
-  monitoring: ['alerts', 'console', 'tracing', 'jaeger'],
+  monitoring: ['alerts', 'tracing', 'jaeger'],
+  console: [
+    'console',
+    'console-chain',
+    'console-clients',
+    'console-editing',
+    'console-login',
+    'console-quorum',
+    'console-undo',
+  ],
   manual: ['manual', 'regions'],
   packaging: ['install', 'packaging', 'release', 'image'],
 };

@@ -1,10 +1,10 @@
+import { isBy } from '../../src/base/author-text.js';
 import { toHex } from '../../src/base/bytes.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { revisionOf } from '../../src/chain/ledger/fold.js';
 import { wallOf } from '../../src/chain/ledger/log-time.js';
 import type { Envelope } from '../../src/gen/keychaindb/v1/log.js';
 import type { FolderKind } from '../../src/log/directory/data-folder.js';
-import { isBy } from '../../src/model/operations/author.js';
 import type { KeySelection } from '../../src/model/operations/key-selection.js';
 import { traceIdOf } from '../../src/rpc/streams/trace-context.js';
 import { type EntryView, typesOf } from './entry.js';

@@ -12,6 +12,10 @@ export interface WatchLine {
     readonly key: string;
     readonly deleted: boolean;
     readonly value: string;
+    readonly revision: string;
+    readonly createRevision: string;
+    readonly version: string;
+    readonly lease?: string;
     readonly time?: string;
     readonly author?: ShownAuthor;
   }[];
@@ -54,7 +58,7 @@ export interface ChangeRow {
 export const rowsMax = 200;
 const keysMax = 5;
 
-/** The newest rows. A large revision comes in several lines, and each watched range has a watch of its own. */
+/** The newest rows. A revision may come in several lines: each watched range has a watch of its own. */
 export class ChangeRows {
   /** Older rows were dropped. */
   isCut = false;

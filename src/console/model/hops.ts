@@ -40,6 +40,8 @@ export interface Way {
   readonly lengthUs: number;
   readonly hops: readonly Hop[];
   readonly error: string;
+  /** The hops lead from the head to the tail without a gap. */
+  readonly isWhole: boolean;
 }
 
 const nodeSpans = new Set(['chain.write', 'chain.apply']);
@@ -80,7 +82,18 @@ export function wayOf(spans: readonly TraceSpan[]): Way | undefined {
     lengthUs: Math.max(...[first, ...nodes].map((span) => span.endUs - startUs)),
     hops: [...(atProxy ? [{ ...atProxy, ...none }] : []), ...hops],
     error: request?.error ?? '',
+    isWhole: isWhole(nodes),
   };
+}
+
+/** @param nodes in the order of their positions */
+function isWhole(nodes: readonly TraceSpan[]): boolean {
+  const roles = nodes.map(({ attributes }) => attributes?.['keychaindb.role']);
+  const [head, tail] = [nodes[roles.indexOf('head')], nodes[roles.indexOf('tail')]];
+  if (head === undefined || tail === undefined) return roles.includes('only');
+  return (
+    roles.filter((role) => role === 'middle').length >= positionOf(tail) - positionOf(head) - 1
+  );
 }
 
 function positionOf({ attributes }: TraceSpan): number {

@@ -1,4 +1,6 @@
-export { keyText, textIn } from '../../base/key-text.js';
+import { keyText, textIn } from '../../base/key-text.js';
+
+export { keyText, textIn };
 
 const encoder = new TextEncoder();
 
@@ -23,6 +25,11 @@ export function keyOf(text: string): Uint8Array {
     else for (const byte of encoder.encode(part === '\\\\' ? '\\' : part)) bytes.push(byte);
   }
   return Uint8Array.from(bytes);
+}
+
+/** The text of a key that a user has typed. Without escapes, every character stands for itself. */
+export function typedKey(typed: string, { hasEscapes }: { readonly hasEscapes: boolean }): string {
+  return keyText(hasEscapes ? keyOf(typed) : encoder.encode(typed));
 }
 
 /** A key in a path or a query: each byte that is no plain letter as `%XX`. */

@@ -1,8 +1,8 @@
 import type { RecentReport } from '../../api/status/recent.js';
 import { type Rates, slotMs } from '../../telemetry/traffic.js';
-import type { Happening, Sample } from './time-line.js';
+import type { Happening } from './time-line.js';
 
-/* The servers remember the last hour coarsely. The page adds what it has seen itself, which is finer. */
+/* The servers remember the last hour coarsely. To their graphs the page adds the rates that it has read itself, which are finer. */
 
 export interface RatesAt extends Partial<Rates> {
   readonly at: number;
@@ -14,14 +14,11 @@ export interface LagAt {
 }
 
 /** All times are by the clock of the browser. */
-export interface Past {
-  readonly samples: readonly Sample[];
+export interface Past extends Pick<RecentReport, 'views' | 'pauses' | 'knownSince'> {
   readonly elections: readonly Happening[];
   readonly rates: readonly RatesAt[];
   readonly lags: readonly LagAt[];
 }
-
-export const noPast: Past = { samples: [], elections: [], rates: [], lags: [] };
 
 /** The server has read its clock between these two times. Only a difference beyond them is one of the clocks. */
 export function pastOf(
@@ -31,13 +28,14 @@ export function pastOf(
   const aheadMs = Math.max(sentAt, Math.min(cameAt, report.now)) - report.now;
   const local = <Item extends { readonly at: number }>(items: readonly Item[]): Item[] =>
     items.map((item) => ({ ...item, at: item.at + aheadMs }));
-  const unheard = { silentMs: null, activeEpoch: '' };
   return {
-    samples: local(report.views).map(({ at, nodes }) => ({
-      at,
-      isPast: true,
-      report: { epoch: '', nodes: nodes.map((node) => ({ ...node, ...unheard })) },
+    views: local(report.views),
+    pauses: report.pauses.map((pause) => ({
+      ...pause,
+      from: pause.from + aheadMs,
+      to: pause.to === null ? null : pause.to + aheadMs,
     })),
+    knownSince: report.knownSince === null ? null : report.knownSince + aheadMs,
     elections: local(report.elections).map(({ at, leader: id, term }) => {
       return {
         at,

@@ -5,6 +5,12 @@ export function isOutsideSpare({ spare, role }: Pick<NodeRow, 'spare' | 'role'>)
   return spare && (role === 'replica' || role === '');
 }
 
+const kindTexts = { full: 'Full member', replica: 'Replica', learner: 'Learner' };
+
+export function kindText({ kind }: Pick<NodeRow, 'kind'>): string {
+  return kindTexts[kind];
+}
+
 /** The spares outside the chain, by the node of the chain that their feed begins at; '' for those without a feed. */
 export function replicasBySource(
   nodes: readonly NodeRow[],

@@ -9,14 +9,10 @@ export interface Counts {
   readonly at: number;
   readonly reads: Tally;
   readonly writes: Tally;
-  readonly watches: number;
-  readonly watchesBehind: number;
-  readonly watchEvents: number;
 }
 
 interface Tally {
   readonly count: number;
-  readonly failed: number;
   /** By upper bound in seconds: the requests that took no longer. */
   readonly within: ReadonlyMap<number, number>;
 }
@@ -24,16 +20,12 @@ interface Tally {
 /** The requests of clients: a server counts the requests of its node and its coordinator besides. */
 export function countsIn(metrics: string, at: number): Counts {
   const seen = { read: emptyTally(), write: emptyTally() };
-  const totals = { watches: 0, watchesBehind: 0, watchEvents: 0 };
   for (const line of metrics.split('\n')) {
     const parts = /^keychaindb_(\w+)\{(.*)\} (\S+)$/.exec(line);
     if (parts === null) continue;
     const [, name = '', labels = '', number = ''] = parts;
     if (labelOf(labels, 'role') !== 'proxy') continue;
     const value = Number(number);
-    if (name === 'watches') totals.watches += value;
-    if (name === 'watches_behind') totals.watchesBehind += value;
-    if (name === 'watch_events_total') totals.watchEvents += value;
     const verb = labelOf(labels, 'verb');
     const tally = keyReads.includes(verb)
       ? seen.read
@@ -41,29 +33,22 @@ export function countsIn(metrics: string, at: number): Counts {
         ? seen.write
         : undefined;
     if (tally === undefined) continue;
-    if (name === 'requests_total') {
-      tally.count += value;
-      if (!isFine(labelOf(labels, 'code'))) tally.failed += value;
-    } else if (name === 'request_duration_seconds_bucket') {
+    if (name === 'requests_total') tally.count += value;
+    else if (name === 'request_duration_seconds_bucket') {
       const bound = labelOf(labels, 'le');
       const seconds = bound === '+Inf' ? Number.POSITIVE_INFINITY : Number(bound);
       tally.within.set(seconds, (tally.within.get(seconds) ?? 0) + value);
     }
   }
-  return { at, reads: seen.read, writes: seen.write, ...totals };
+  return { at, reads: seen.read, writes: seen.write };
 }
 
 function emptyTally() {
-  return { count: 0, failed: 0, within: new Map<number, number>() };
+  return { count: 0, within: new Map<number, number>() };
 }
 
 function labelOf(labels: string, name: string): string {
   return new RegExp(`(?:^|,)${name}="([^"]*)"`).exec(labels)?.[1] ?? '';
-}
-
-/** An absent key, and a comparison that does not hold, are answers like others. */
-function isFine(code: string): boolean {
-  return code === 'OK' || code === 'NOT_FOUND' || code === 'FAILED_PRECONDITION';
 }
 
 /** Undefined: the server has started anew in between. */
@@ -75,10 +60,4 @@ export function ratesBetween(before: Counts, now: Counts): Rates | undefined {
   );
   const writes = within.map((count, bucket) => count - (within[bucket - 1] ?? 0));
   return ratesOf({ reads, writes }, now.at - before.at);
-}
-
-/** Requests that failed or took longer than the usual `--slow`. */
-export function notableIn({ reads, writes }: Counts): number {
-  const slow = (tally: Tally): number => tally.count - (tally.within.get(0.5) ?? tally.count);
-  return reads.failed + writes.failed + slow(reads) + slow(writes);
 }

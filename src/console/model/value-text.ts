@@ -65,9 +65,9 @@ export function compactJson(text: string): string {
   return (text.match(jsonTokens) ?? []).join('') + (/\r?\n$/.exec(text)?.[0] ?? '');
 }
 
-/** JSON on one line, indented for reading. Undefined for any other text: its author has chosen the layout. */
+/** JSON indented for reading, if `compactJson` leads back to the same text. Undefined for any other: its author has chosen the layout. */
 export function indentedJson(text: string): string | undefined {
-  const indented = text.trimEnd().includes('\n') ? text : formatJson(text);
+  const indented = compactJson(text) === text ? formatJson(text) : text;
   return indented === text ? undefined : indented;
 }
 
@@ -100,7 +100,11 @@ export function valuePreview(value: Uint8Array): ValuePreview {
   const title = kubernetesObject(value)?.title;
   const text = title === undefined ? valueText(value) : undefined;
   // A slice would keep the whole text in memory.
-  if (text) return { text: [...text.slice(0, previewLength)].join(''), isDescription: false };
+  if (text)
+    return {
+      text: [...text.slice(0, previewLength)].join('').replaceAll(/\r?\n/g, ' '),
+      isDescription: false,
+    };
   const kind = text === '' ? 'empty' : `binary, ${bytesText(value.byteLength)}`;
   return { text: title ?? kind, isDescription: true };
 }

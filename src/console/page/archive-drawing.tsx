@@ -1,23 +1,48 @@
-import type { PointReport, TimelineReport } from '../../api/status/archive.js';
+import type { ArchiveReport, PointReport, TimelineReport } from '../../api/status/archive.js';
 import { useAsked } from './asked.js';
-import { samples } from './live.js';
+import { tick } from './live.js';
 import { countText, numberText, timeText } from './numbers.js';
-import { Alert, Time } from './parts.js';
+import { Panel } from './panel.js';
+import { Time } from './parts.js';
 import { ask } from './request.js';
 
-const refreshMs = 5_000;
+const refreshTicks = 3;
 
 /** Where a point lies on the time axis that all timelines share, in percent. */
 type Scale = (point: PointReport) => number;
 
 /** The timelines of the archive: what can be restored, the snapshots, the gaps and the forks. */
-export function ArchiveDrawing({ own }: { readonly own: string }) {
-  const { answer, error } = useAsked(
+export function ArchiveDrawing({ archive }: { readonly archive: ArchiveReport }) {
+  const asked = useAsked(
     (signal) => ask<{ readonly timelines: readonly TimelineReport[] }>('/v1/archive', { signal }),
-    [own],
-    Math.floor((samples.value.at(-1)?.at ?? 0) / refreshMs),
+    [],
+    `${archive.timeline} ${archive.revision === null} ${Math.floor(tick.value / refreshTicks)}`,
   );
-  const timelines = (answer?.timelines ?? []).filter(({ spans }) => spans.length > 0);
+  return (
+    <section class="timelines" aria-label="Timelines of the archive">
+      <h2>What the archive can restore</h2>
+      <Panel of={asked}>
+        {({ timelines }) => <Timelines all={timelines} own={archive.timeline} />}
+      </Panel>
+    </section>
+  );
+}
+
+function Timelines({
+  all,
+  own,
+}: {
+  readonly all: readonly TimelineReport[];
+  readonly own: string;
+}) {
+  const timelines = all.filter(({ spans }) => spans.length > 0);
+  if (timelines.length === 0)
+    return (
+      <p class="note bad">
+        No state is known to be restorable. <code>keychaindb archive status</code> reads the archive
+        itself.
+      </p>
+    );
   timelines.sort((a, b) =>
     (a.spans[0]?.from.time ?? '').localeCompare(b.spans[0]?.from.time ?? ''),
   );
@@ -28,26 +53,21 @@ export function ArchiveDrawing({ own }: { readonly own: string }) {
   const [first, last] = [Math.min(...times), Math.max(...times)];
   const scale: Scale = ({ time }) =>
     Math.max(0, (100 * (Date.parse(time) - first)) / (last - first || 1));
-  if (timelines.length === 0 && error === undefined) return null;
   return (
-    <section class="timelines" aria-label="Timelines of the archive">
-      <h2>What the archive can restore</h2>
-      {error && <Alert text={error.message} />}
+    <div>
       {timelines.map((each) => (
         <Timeline key={each.name} timeline={each} isOwn={each.name === own} scale={scale} />
       ))}
-      {timelines.length > 0 && (
-        <p class="axis">
-          <span>{timeText(first)}</span> <span>{timeText(last)}</span>
-        </p>
-      )}
+      <p class="axis">
+        <span>{timeText(first)}</span> <span>{timeText(last)}</span>
+      </p>
       <ul class="legend">
         <li class="serves">restorable</li>
         <li class="snapshot">snapshot</li>
         <li class="gap">gap</li>
         <li class="election">fork from the parent</li>
       </ul>
-    </section>
+    </div>
   );
 }
 

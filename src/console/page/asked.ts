@@ -1,56 +1,59 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { Refusal, readsLocally, user } from './request.js';
-
-export interface Asked<Answer> {
-  /** The newest answer, also while the next one is awaited. */
-  readonly answer: Answer | undefined;
-  readonly error: Refusal | undefined;
-  readonly isWaiting: boolean;
-}
+import { type Asked, unanswered } from '../model/panel-state.js';
+import { type Refusal, refusalOf } from '../model/refusal.js';
+import { condition, tick } from './live.js';
+import { readsLocally, user } from './request.js';
 
 /**
- * Sends a request when the component appears, and again after each login, and when the quorum goes or returns.
+ * Sends a request when the component appears, and again after each login, when the quorum goes or returns, and after a passing error.
  * @param of what the request depends on: a change cancels the running request, and sends a new one
- * @param refresh a change repeats the request after the running one, so that a slow request on a busy cluster still finishes
+ * @param refresh a change repeats the request after the running one, so that a slow request on a busy cluster still finishes. Without
+ *   it, an answer stays as it is while the state of the cluster changes.
  */
 export function useAsked<Answer>(
   question: (signal: AbortSignal) => Promise<Answer>,
-  of: readonly unknown[],
-  refresh?: unknown,
+  of: readonly (string | number | boolean | undefined)[],
+  refresh?: string | number,
 ): Asked<Answer> {
-  const [state, setState] = useState<Asked<Answer>>({
-    answer: undefined,
-    error: undefined,
-    isWaiting: true,
-  });
-  const newest = useRef({ question, refresh });
-  newest.current = { question, refresh };
-  const inputs = [...of, user.value, readsLocally.value];
+  const subject = JSON.stringify(of);
+  const [state, setState] = useState<Asked<Answer> & { readonly subject?: string }>(unanswered);
+  const retriedAt = useRef(0);
+  if (state.error?.isPassing) retriedAt.current = tick.value;
+  const round = `${retriedAt.current} ${refresh} ${refresh !== undefined && condition.value}`;
+  const newest = useRef({ question, round });
+  newest.current = { question, round };
+  const inputs = [subject, user.value, readsLocally.value];
   const poll = useRef<() => Promise<void>>(undefined);
   useEffect(() => {
     const end = new AbortController();
     let isRunning = false;
-    let sent: { readonly refresh: unknown } | undefined;
+    let sent: string | undefined;
     poll.current = async () => {
       if (isRunning) return;
       isRunning = true;
-      while (!end.signal.aborted && (!sent || sent.refresh !== newest.current.refresh)) {
-        sent = newest.current;
+      while (!end.signal.aborted && sent !== newest.current.round) {
+        sent = newest.current.round;
         const result = await newest.current.question(end.signal).then(
-          (answer) => ({ answer, error: undefined }),
+          (answer) => ({ answer, answeredAt: Date.now(), error: undefined }),
           (error: unknown) => ({ error: refusalOf(error) }),
         );
-        if (!end.signal.aborted) setState((known) => ({ ...known, ...result, isWaiting: false }));
-        // The login form takes over: a refused request would be refused again, and fill the audit log.
+        if (end.signal.aborted) return;
+        // The answer to another request is no stale answer to this one.
+        setState((known) => ({
+          ...(known.subject === subject ? known : unanswered),
+          ...result,
+          subject,
+          isWaiting: false,
+        }));
+        // A refused request would be refused again, and fill the audit log.
         if (result.error?.status === 401 || result.error?.status === 403) return;
       }
       isRunning = false;
     };
-    setState((known) => ({ ...known, isWaiting: true }));
     return () => end.abort();
   }, inputs);
-  useEffect(() => void poll.current?.(), [...inputs, refresh]);
-  return state;
+  useEffect(() => void poll.current?.(), [...inputs, round]);
+  return state.subject === subject ? state : { ...state, error: undefined, isWaiting: true };
 }
 
 export interface Action {
@@ -72,12 +75,11 @@ export function useAction(): Action {
   return { ...state, run };
 }
 
-export function refusalOf(error: unknown): Refusal {
-  if (error instanceof Refusal) return error;
-  return new Refusal(0, '', error instanceof Error ? error.message : String(error));
-}
-
 /** A search waits so long, so that the next letter cancels it before it sends a request. */
 export function afterTyping(): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, 200));
+  return pause(200);
+}
+
+export function pause(milliseconds: number): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, milliseconds));
 }

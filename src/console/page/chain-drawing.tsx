@@ -1,5 +1,5 @@
-import type { CoordinatorRow, NodeRow, StatusReport } from '../../api/status/report.js';
-import { isOutsideSpare, replicasBySource } from '../model/replicas.js';
+import type { NodeRow, StatusReport } from '../../api/status/report.js';
+import { isOutsideSpare, kindText, replicasBySource } from '../model/replicas.js';
 import { phaseOf, secondsOf } from '../model/time-line.js';
 import { clockText, numberText } from './numbers.js';
 import { linkTo } from './place.js';
@@ -7,7 +7,7 @@ import { useWidth } from './width.js';
 
 /* The chain, head to tail, with its replicas, the nodes outside of it and the coordinators. */
 
-const card = { height: 118, least: 168, most: 420, gap: 52 };
+const card = { height: 139, least: 168, most: 420, gap: 52 };
 const between = 34;
 
 interface Spot {
@@ -26,7 +26,6 @@ export function ChainDrawing({
   readonly isBusy: boolean;
 }) {
   const { ref, width } = useWidth<HTMLDivElement>();
-  const { coordinators } = status;
   const nodes = status.nodes.filter((node) => !isOutsideSpare(node));
   const replicas = replicasBySource(status.nodes);
   const isRow = nodes.length * (card.least + card.gap) - card.gap <= width;
@@ -62,7 +61,7 @@ export function ChainDrawing({
         ))}
       </div>
       <Replicas source="" replicas={replicas.get('')} />
-      <Coordinators coordinators={coordinators} />
+      <Coordinators status={status} />
     </div>
   );
 }
@@ -89,7 +88,7 @@ function Link({ isRow, isBusy }: { readonly isRow: boolean; readonly isBusy: boo
 
 function NodeCard({ node, width }: { readonly node: NodeRow; readonly width: number }) {
   const phase = phaseOf(node);
-  const facts: readonly (readonly [string, string])[] =
+  const ofPhase: readonly (readonly [string, string])[] =
     phase === 'out'
       ? [
           ['Not in the chain', ''],
@@ -101,6 +100,7 @@ function NodeCard({ node, width }: { readonly node: NodeRow; readonly width: num
           ['Lag', node.lag === null ? '–' : numberText(node.lag)],
           ['Read lease', phase === 'silent' ? '–' : leaseText(node)],
         ];
+  const facts = [[kindText(node), node.zone && `zone ${node.zone}`], ...ofPhase];
   return (
     <g class={`node ${phase}`}>
       <rect width={width} height={card.height} rx="10" />
@@ -147,7 +147,15 @@ function Replicas({
   );
 }
 
-function replicaText({ role, drained, replica, lag }: NodeRow, source: string): string {
+function replicaText(node: NodeRow, source: string): string {
+  const facts = [
+    node.kind !== 'replica' && kindText(node).toLowerCase(),
+    node.zone && `zone ${node.zone}`,
+  ];
+  return [feedText(node, source), ...facts].filter(Boolean).join(', ');
+}
+
+function feedText({ role, drained, replica, lag }: NodeRow, source: string): string {
   if (role === '') return drained ? 'drained' : 'down';
   const via = replica?.source && replica.source !== source ? `, via ${replica.source}` : '';
   return `${replica?.current ? `lag ${numberText(lag ?? 0)}` : 'not current'}${via}`;
@@ -163,6 +171,7 @@ function leaseText({ readLeaseMs }: NodeRow): string {
 function roleText(node: NodeRow): string {
   const phase = phaseOf(node);
   if (phase === 'silent') return `silent ${secondsOf(node.silentMs ?? 0)}`;
+  if (phase === 'unknown') return 'not heard';
   if (phase === 'serves') return node.role === 'only' ? 'head and tail' : node.role;
   if (node.drained) return 'drained';
   return phase === 'joins' ? 'catches up' : node.state.toLowerCase();
@@ -175,7 +184,8 @@ function inWords(nodes: readonly NodeRow[]): string {
   return `The chain: ${each.join('; ')}`;
 }
 
-function Coordinators({ coordinators }: { readonly coordinators: readonly CoordinatorRow[] }) {
+function Coordinators({ status: { coordinators, servers } }: { readonly status: StatusReport }) {
+  const witness = servers.find(({ role }) => role === 'witness');
   return (
     <div class="coordinators">
       <h2>Coordinators</h2>
@@ -184,7 +194,12 @@ function Coordinators({ coordinators }: { readonly coordinators: readonly Coordi
           const part = !answered ? 'silent' : learner ? 'learner' : role;
           return (
             <li key={id} class={part}>
-              <span>{id}</span> <small>{part}</small>
+              <span>{id}</span>{' '}
+              <small>
+                {part}
+                {id === witness?.coordinator &&
+                  `, witness${witness.zone && ` in zone ${witness.zone}`}`}
+              </small>
             </li>
           );
         })}

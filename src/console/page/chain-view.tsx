@@ -1,58 +1,66 @@
 import type { ArchiveReport } from '../../api/status/archive.js';
 import { copiesText } from '../../api/status/copies-text.js';
+import type { RecentReport } from '../../api/status/recent.js';
 import type { StatusReport } from '../../api/status/report.js';
-import { joined, pointsOf } from '../model/past.js';
-import { phaseOf } from '../model/time-line.js';
+import { slotMs } from '../../telemetry/traffic.js';
+import { type Past, pastOf, pointsOf } from '../model/past.js';
 import { ArchiveDrawing } from './archive-drawing.js';
+import { useAsked } from './asked.js';
 import { ChainDrawing } from './chain-drawing.js';
-import { lags, newestRevision, past, rates, report, samples, spanMs, trouble } from './live.js';
+import { isBusy, lags, rates, report, revision, spanMs, status, trouble } from './live.js';
 import { clockText, countText, durationText, numberText } from './numbers.js';
+import { Panel } from './panel.js';
 import { Alert, Message } from './parts.js';
 import { Problems } from './problems.js';
+import { ask } from './request.js';
 import { TimeLine } from './time-line-view.js';
 import { Traffic } from './traffic.js';
 
 export function ChainView() {
-  const status = report.value;
-  if (status === undefined) {
-    return (
-      <p class="note">
-        {trouble.value === '' ? 'Asking this server about the chain…' : trouble.value}
-      </p>
-    );
-  }
-  const before = samples.value.at(-2)?.report;
-  const isBusy = before !== undefined && newestRevision(before) < newestRevision(status);
+  const archive = report.value?.archive;
   return (
     <>
-      {trouble.value !== '' && (
-        <p class="note bad">
-          <Message text={trouble.value} /> The page shows the last answer, and asks again.
-        </p>
-      )}
+      <Panel of={status.value} loading="Asking this server about the chain…">
+        {(answer) => <Chain status={answer} />}
+      </Panel>
+      {report.value && <LastHour status={report.value} />}
+      {archive && <ArchiveDrawing archive={archive} />}
+    </>
+  );
+}
+
+function Chain({ status }: { readonly status: StatusReport }) {
+  const { copies, zones } = status;
+  return (
+    <>
       <section aria-label="Chain">
         <p class="lead">
-          {servingText(status)} revision <b>{numberText(newestRevision(status))}</b> in epoch{' '}
+          {servingText(status)} revision <b>{numberText(revision.value)}</b> in epoch{' '}
           <b>{numberText(status.epoch)}</b>
         </p>
-        <ChainDrawing status={status} isBusy={isBusy} />
-        <Copies copies={status.copies} />
-        <Archive archive={status.archive ?? null} />
+        <ChainDrawing status={status} isBusy={isBusy.value} />
+        {zones.length > 0 && (
+          <div class="copies">
+            <h2>Zones</h2>
+            <p>The chain stays in {zones.join(', ')}, from head to tail.</p>
+          </div>
+        )}
+        <div class="copies">
+          <h2>Copies</h2>
+          <p class={copies.count < copies.minimum ? 'bad' : ''}>{copiesText(copies)}</p>
+        </div>
+        <Archive status={status} />
       </section>
       <Problems problems={status.problems} />
       <Problems problems={status.advice} title="Advice" />
       <Evictions evictions={status.evictions} />
-      <LastHour />
-      {status.archive?.shipper && <ArchiveDrawing own={status.archive.timeline} />}
     </>
   );
 }
 
 /** The headline, up to the revision. */
-function servingText({ nodes, servers, copies }: StatusReport): string {
-  const silent = nodes.filter((node) => phaseOf(node) === 'silent').map(({ id }) => id);
-  if (silent.length > 0) return `The chain waits for ${silent.join(' and ')} at`;
-  if (copies && copies.count < copies.minimum) return 'The chain waits for another copy at';
+function servingText({ nodes, servers, availability }: StatusReport): string {
+  if (availability.strongReads !== '') return 'The chain waits at';
   const serving = nodes.filter(({ state }) => state === 'SERVING').length;
   const current = nodes.filter(
     ({ role, replica }) => role === 'replica' && replica?.current,
@@ -60,15 +68,6 @@ function servingText({ nodes, servers, copies }: StatusReport): string {
   const members = countText(serving, servers.length > 0 ? 'server' : 'node');
   const replicas = current > 0 ? ` and ${countText(current, 'replica')}` : '';
   return `${members}${replicas} ${serving + current === 1 ? 'serves' : 'serve'}`;
-}
-
-function Copies({ copies }: { readonly copies: StatusReport['copies'] }) {
-  return (
-    <div class="copies">
-      <h2>Copies</h2>
-      <p class={copies.count < copies.minimum ? 'bad' : ''}>{copiesText(copies)}</p>
-    </div>
-  );
 }
 
 function Evictions({ evictions }: { readonly evictions: StatusReport['evictions'] }) {
@@ -90,7 +89,9 @@ function Evictions({ evictions }: { readonly evictions: StatusReport['evictions'
   );
 }
 
-function Archive({ archive }: { readonly archive: ArchiveReport | null }) {
+function Archive({ status: { archive, availability } }: { readonly status: StatusReport }) {
+  // Only nodes that are heard name their archive.
+  if (archive === null && availability.strongReads !== '') return null;
   const isBad = archive !== null && (archive.revision === null || archive.error !== '');
   return (
     <div class="archive">
@@ -106,7 +107,8 @@ function Archive({ archive }: { readonly archive: ArchiveReport | null }) {
 function lossText(archive: ArchiveReport | null): string {
   if (!archive) return 'none: `server --archive URL` backs up every second';
   const { revision, lagMs, gaps } = archive;
-  if (lagMs === null) return 'no server writes to it now';
+  if (trouble.value !== undefined) return 'its lag is unknown while the status is stale';
+  if (lagMs === null) return 'no server writes to it now, so its lag is unknown';
   if (revision === null) return 'nothing is known to be restorable';
   const lost = lagMs === 0 ? 'no write' : `the last ${durationText(Math.max(1_000, lagMs))}`;
   const holes =
@@ -117,18 +119,34 @@ function lossText(archive: ArchiveReport | null): string {
 /** A younger cluster is drawn from its beginning, but on at least this much time. */
 const shownMsMin = 30_000;
 
-function LastHour() {
-  const all = joined(past.value.samples, samples.value);
-  const now = all.at(-1)?.at ?? 0;
-  const shownMs = Math.max(shownMsMin, Math.min(spanMs.value, now - (all[0]?.at ?? now)));
+async function askPast(signal: AbortSignal): Promise<Past> {
+  const sentAt = Date.now();
+  const recent = await ask<RecentReport>('/v1/recent', { signal });
+  return pastOf(recent, { sentAt, cameAt: Date.now() });
+}
+
+function LastHour({ status: { epoch, term, nodes } }: { readonly status: StatusReport }) {
+  const now = status.value.answeredAt ?? 0;
+  // A pause ends when the last member has taken up the new view.
+  const changes = [epoch, term, ...nodes.map(({ activeEpoch }) => activeEpoch)].join();
+  const asked = useAsked(askPast, [], `${changes} ${Math.floor(now / slotMs)}`);
   return (
-    <>
-      <TimeLine samples={all} elections={past.value.elections} now={now} shownMs={shownMs} />
-      <Traffic
-        rates={pointsOf(past.value.rates, rates.value, shownMs)}
-        lags={pointsOf(past.value.lags, lags.value, shownMs)}
-        shownMs={shownMs}
-      />
-    </>
+    <Panel of={asked} loading="Asking the coordinators about the last hour…">
+      {(past) => {
+        const knownMs = now - (past.views[0]?.at ?? now);
+        const shownMs = Math.max(shownMsMin, Math.min(spanMs.value, knownMs));
+        const history = { ...past, now, present: nodes };
+        return (
+          <>
+            <TimeLine history={history} knownSince={past.knownSince} shownMs={shownMs} />
+            <Traffic
+              rates={pointsOf(past.rates, rates.value, shownMs)}
+              lags={pointsOf(past.lags, lags.value, shownMs)}
+              shownMs={shownMs}
+            />
+          </>
+        );
+      }}
+    </Panel>
   );
 }

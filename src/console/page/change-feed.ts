@@ -1,10 +1,12 @@
 import { useEffect, useState } from 'preact/hooks';
-import { type ChangeRow, ChangeRows, type Filter, type WatchLine } from '../model/changes.js';
-import { fromBase64 } from '../model/key-text.js';
+import { type ChangeRow, ChangeRows, type Filter } from '../model/changes.js';
+import { type Asked, unanswered } from '../model/panel-state.js';
+import { refusalOf } from '../model/refusal.js';
 import type { KeyRange } from '../model/rights.js';
-import { refusalOf } from './asked.js';
-import { askLines, query, Refusal, user } from './request.js';
+import { pause } from './asked.js';
+import { user } from './request.js';
 import { extentOfHistory, rangeQuery } from './stored.js';
+import { watchLines } from './watch.js';
 
 export interface Wanted extends Filter {
   readonly ranges: readonly KeyRange[];
@@ -17,11 +19,12 @@ export interface Wanted extends Filter {
 export interface Feed {
   readonly rows: readonly ChangeRow[];
   readonly isCut: boolean;
-  /** The first revision that was searched; undefined: the search has not begun. */
-  readonly from: number | undefined;
+  /** The first revision that is searched. */
+  readonly from: number;
   /** Earlier revisions are kept. */
   readonly canGoBack: boolean;
-  readonly error: Refusal | undefined;
+  /** All revisions up to the newest one were searched. */
+  readonly isComplete: boolean;
 }
 
 /** A browser opens six connections to a server, and each watch takes one. */
@@ -29,17 +32,11 @@ export const rangesMax = 3;
 const drawMs = 200;
 const retryMs = 2_000;
 
-const noFeed: Feed = {
-  rows: [],
-  isCut: false,
-  from: undefined,
-  canGoBack: false,
-  error: undefined,
-};
+const noFeed: Feed = { rows: [], isCut: false, from: 1, canGoBack: false, isComplete: true };
 
 /** Follows the changes while the page is visible. After an interruption it reads them again. */
-export function useFeed(wanted: Wanted): Feed {
-  const [feed, setFeed] = useState(noFeed);
+export function useFeed(wanted: Wanted): Asked<Feed> {
+  const [asked, setAsked] = useState<Asked<Feed>>(unanswered);
   const [isHidden, setHidden] = useState(document.hidden);
   useEffect(() => {
     const note = (): void => setHidden(document.hidden);
@@ -50,18 +47,25 @@ export function useFeed(wanted: Wanted): Feed {
   const name = JSON.stringify([ranges.map(rangeQuery), rest, user.value]);
   useEffect(() => {
     const end = new AbortController();
-    const show = (change: Partial<Feed>): void => {
-      if (!end.signal.aborted) setFeed((known) => ({ ...known, ...change }));
-    };
-    if (!isHidden) void keepFollowing(wanted, show, end.signal);
+    const update: Update = (change) => end.signal.aborted || setAsked(change);
+    if (!isHidden) void keepFollowing(wanted, update, end.signal);
     return () => end.abort();
   }, [name, isHidden]);
-  return feed;
+  return asked;
 }
 
-type Show = (change: Partial<Feed>) => void;
+type Update = (change: (known: Asked<Feed>) => Asked<Feed>) => void;
 
-async function keepFollowing(wanted: Wanted, show: Show, signal: AbortSignal): Promise<void> {
+async function keepFollowing(wanted: Wanted, update: Update, signal: AbortSignal): Promise<void> {
+  // A part of the rows replaces neither a whole list nor the error that has interrupted it.
+  const show = (answer: Feed): void =>
+    update((known) => {
+      const answered = { answer, answeredAt: Date.now() };
+      if (answer.isComplete) return { ...answered, error: undefined, isWaiting: false };
+      return known.answer?.isComplete || answer.rows.length === 0
+        ? known
+        : { ...known, ...answered };
+    });
   while (!signal.aborted) {
     const attempt = new AbortController();
     const error = await follow(wanted, show, AbortSignal.any([signal, attempt.signal])).catch(
@@ -69,73 +73,50 @@ async function keepFollowing(wanted: Wanted, show: Show, signal: AbortSignal): P
     );
     attempt.abort();
     if (error === undefined) return;
-    show({ error });
-    // The same request would be refused again.
-    if ([400, 401, 403].includes(error.status) && error.reason !== 'COMPACTED') return;
-    await new Promise((resolve) => setTimeout(resolve, retryMs));
+    update((known) => ({ ...known, error, isWaiting: false }));
+    if (!error.isPassing && error.reason !== 'COMPACTED') return;
+    await pause(retryMs);
   }
 }
 
 /** Resolves when a feed that is not live is complete. */
-async function follow(wanted: Wanted, show: Show, signal: AbortSignal): Promise<undefined> {
+async function follow(
+  wanted: Wanted,
+  show: (feed: Feed) => void,
+  signal: AbortSignal,
+): Promise<undefined> {
   const { ranges, span, until = Number.POSITIVE_INFINITY, kind } = wanted;
-  if (ranges.length === 0 || kind === 'eviction') return;
+  if (ranges.length === 0 || kind === 'eviction') return void show(noFeed);
   const { historyFrom, revision } = await extentOfHistory(ranges, signal);
   const oldest = historyFrom <= 1 ? 1 : historyFrom + 1;
-  const from = Math.max(oldest, Math.min(until, revision) - span + 1);
+  const known = Math.min(until, revision);
+  const from = Math.max(oldest, known - span + 1);
   const rows = new ChangeRows(wanted);
+  const watched = ranges.slice(0, rangesMax);
+  const behind = new Set(watched);
   let timer: ReturnType<typeof setTimeout> | undefined;
   const draw = (): void => {
+    clearTimeout(timer);
     timer = undefined;
+    const { newestFirst, isCut } = rows;
     show({
-      rows: rows.newestFirst,
-      isCut: rows.isCut,
+      rows: newestFirst,
+      isCut,
       from,
       canGoBack: from > oldest,
-      error: undefined,
+      isComplete: behind.size === 0,
     });
   };
   const read = async (range: KeyRange): Promise<void> => {
     const only = { puts: kind === '' || kind === 'put', deletions: kind !== 'put' };
-    const path = `/v1/watch?${query({ ...rangeQuery(range), revision: from, withAuthor: true, ...only })}`;
-    for await (const line of askLines<WatchLine>(path, signal)) {
-      if (isPast(line, until)) return;
-      rows.add(line);
-      timer ??= setTimeout(draw, drawMs);
+    for await (const line of watchLines({ range, from, known, ...only }, signal)) {
+      const reached = Number(line.revision);
+      if (reached <= until) rows.add(line);
+      if (reached >= known && behind.delete(range)) draw();
+      else timer ??= setTimeout(draw, drawMs);
+      if (reached >= until) return;
     }
-    throw endedStream();
   };
-  await Promise.all(ranges.slice(0, rangesMax).map(read)).finally(() => clearTimeout(timer));
+  await Promise.all(watched.map(read)).finally(() => clearTimeout(timer));
   draw();
-}
-
-/** The keys of some ranges that one revision has changed, in no order. */
-export async function keysChangedAt(
-  ranges: readonly KeyRange[],
-  revision: number,
-  signal: AbortSignal,
-): Promise<readonly Uint8Array[]> {
-  const keys: Uint8Array[] = [];
-  const read = async (range: KeyRange, signal: AbortSignal): Promise<void> => {
-    const path = `/v1/watch?${query({ ...rangeQuery(range), revision })}`;
-    for await (const line of askLines<WatchLine>(path, signal)) {
-      if (isPast(line, revision)) return;
-      for (const { key } of line.changes) keys.push(fromBase64(key));
-    }
-    throw endedStream();
-  };
-  for (const range of ranges) {
-    const end = new AbortController();
-    await read(range, AbortSignal.any([signal, end.signal])).finally(() => end.abort());
-  }
-  return keys;
-}
-
-/** Does this line show that the watch has sent all changes of that revision? */
-function isPast({ revision, changes }: WatchLine, until: number): boolean {
-  return Number(revision) > until || (Number(revision) === until && changes.length === 0);
-}
-
-function endedStream(): Refusal {
-  return new Refusal(0, 'NO_ANSWER', 'the server has ended the stream of changes');
 }

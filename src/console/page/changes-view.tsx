@@ -1,6 +1,6 @@
 import { useState } from 'preact/hooks';
 import type { EvictionRow } from '../../api/status/report.js';
-import { authorText } from '../../base/author-text.js';
+import { authorName, authorText } from '../../base/author-text.js';
 import {
   type ChangeRow,
   folderOf,
@@ -12,28 +12,27 @@ import {
 import type { KeyRange } from '../model/rights.js';
 import { useAsked } from './asked.js';
 import { type Feed, rangesMax, useFeed } from './change-feed.js';
+import { KeyField, keyIn } from './key-field.js';
 import { report } from './live.js';
-import { ErrorNote } from './login.js';
 import { countText, numberText } from './numbers.js';
+import { Panel } from './panel.js';
 import { Time } from './parts.js';
-import { linkTo, place } from './place.js';
-import { RestoreQuestion } from './restore.js';
+import { linkTo, place, revisionIn } from './place.js';
 import { rangesBelow, read } from './stored.js';
+import { UndoQuestion } from './undo-question.js';
 import { Diff, PreviewText, Value } from './value-view.js';
 
 /** What the address selects. A filter makes the page search further back. */
 function selection() {
   const { prefix = '', by = '', kind: named = '', until, span } = place.value.fields;
   const kind = (Object.hasOwn(kinds, named) ? named : '') as Kind;
-  const whole = (text = ''): number | undefined =>
-    /^[1-9]\d{0,14}$/.test(text) ? Number(text) : undefined;
   const isFiltered = prefix !== '' || by !== '' || kind !== '';
   return {
     prefix,
     by,
     kind,
-    until: whole(until),
-    span: whole(span) ?? (isFiltered ? 10 : 1) * rowsMax,
+    until: revisionIn(until),
+    span: revisionIn(span) ?? (isFiltered ? 10 : 1) * rowsMax,
   };
 }
 
@@ -63,8 +62,10 @@ export function ChangesView({ readable }: { readonly readable: readonly KeyRange
 function Filters() {
   const { prefix, by, kind } = selection();
   const apply = (form: HTMLFormElement | null): void => {
-    if (form !== null)
-      location.hash = linkWith(Object.fromEntries(new FormData(form)) as Record<string, string>);
+    if (form === null) return;
+    const fields = new FormData(form);
+    const [by, kind] = [String(fields.get('by')), String(fields.get('kind'))];
+    location.hash = linkWith({ prefix: keyIn(fields, 'prefix'), by, kind });
   };
   const submit = (event: SubmitEvent): void => {
     event.preventDefault();
@@ -73,10 +74,7 @@ function Filters() {
   // The fields are not controlled: the page draws itself again while the user types.
   return (
     <form class="filters" onSubmit={submit}>
-      <label>
-        Prefix
-        <input key={prefix} name="prefix" defaultValue={prefix} placeholder="All keys" />
-      </label>
+      <KeyField key={prefix} label="Prefix" name="prefix" initial={prefix} placeholder="All keys" />
       <label>
         Author
         <input key={by} name="by" defaultValue={by} placeholder="User or address" />
@@ -102,7 +100,22 @@ function Filters() {
 
 function Changes({ ranges }: { readonly ranges: readonly KeyRange[] }) {
   const { by, kind, until, span } = selection();
-  const live = useFeed({ ranges, by, kind, until, span });
+  const asked = useFeed({ ranges, by, kind, until, span });
+  return (
+    <Panel of={asked} loading="Searching the newest revisions…">
+      {(feed) => <ChangeList live={feed} ranges={ranges} />}
+    </Panel>
+  );
+}
+
+function ChangeList({
+  live,
+  ranges,
+}: {
+  readonly live: Feed;
+  readonly ranges: readonly KeyRange[];
+}) {
+  const { prefix, by, kind, until } = selection();
   const [paused, setPaused] = useState<Feed>();
   const [opened, setOpened] = useState<Opened>();
   const feed = paused ?? live;
@@ -133,8 +146,12 @@ function Changes({ ranges }: { readonly ranges: readonly KeyRange[] }) {
             {paused ? 'Resume' : 'Pause'}
           </button>
         )}
+        {by !== '' && feed.rows.length > 0 && (
+          <a class="end" href={linkTo('undo', { prefix, by })}>
+            Undo the changes of this author…
+          </a>
+        )}
       </div>
-      <ErrorNote error={live.error} />
       {ranges.length > rangesMax && (
         <p class="note">
           You may read {ranges.length} ranges of keys, and this page follows the first {rangesMax}.
@@ -171,9 +188,9 @@ function Changes({ ranges }: { readonly ranges: readonly KeyRange[] }) {
 }
 
 /** Says how far back the list goes, and leads further. */
-function Older({ feed: { rows, isCut, from, canGoBack, error } }: { readonly feed: Feed }) {
+function Older({ feed: { rows, isCut, from, canGoBack, isComplete } }: { readonly feed: Feed }) {
   const { span, by, kind } = selection();
-  if (from === undefined) return error ? null : <p class="hint">Reading…</p>;
+  if (!isComplete) return <p class="hint">Newer revisions were not searched yet.</p>;
   const oldest = rows.at(-1)?.revision ?? from;
   if (isCut || (canGoBack && rows.length === rowsMax))
     return <a href={linkWith({ until: String(oldest - 1) })}>Older changes</a>;
@@ -218,7 +235,7 @@ interface ChangeProps {
 
 function Change({ row, ranges, opened, open }: ChangeProps) {
   const { revision, time, author, keys, count, scope } = row;
-  const by = author?.user ?? author?.certificate ?? author?.address;
+  const by = authorName(author);
   const isUndoing = opened !== undefined && opened.key === undefined;
   return (
     <li>
@@ -279,10 +296,11 @@ function Change({ row, ranges, opened, open }: ChangeProps) {
       )}
       {isUndoing && (
         <div class="undo">
-          <RestoreQuestion
-            scope={{ prefix: scope, ranges: rangesBelow(scope, ranges) }}
-            at={revision - 1}
-            isOneChange
+          <UndoQuestion
+            keys={{ prefix: scope, changedAt: revision }}
+            to={revision - 1}
+            by="first"
+            readable={ranges}
             close={() => open(undefined)}
           />
         </div>
@@ -292,32 +310,33 @@ function Change({ row, ranges, opened, open }: ChangeProps) {
 }
 
 function Difference({ name, revision }: { readonly name: string; readonly revision: number }) {
-  const { answer, error } = useAsked((signal) => {
+  const asked = useAsked((signal) => {
     // Revision 0 would mean the newest state.
     const valueAt = async (at: number) =>
       at < 1 ? undefined : (await read(name, undefined, { at, signal }))?.value;
     return Promise.all([valueAt(revision - 1), valueAt(revision)]);
   }, []);
-  const [before, after] = answer ?? [];
-  const only = before ?? after;
   return (
     <div class="editor">
-      <ErrorNote error={error} />
-      {before && after ? (
-        <Diff before={before} after={after} />
-      ) : (
-        only && (
-          <>
-            <p class="hint">
-              {before
-                ? 'The key was deleted. It had this value.'
-                : 'The key was created with this value.'}
-            </p>
-            <Value value={only} />
-          </>
-        )
-      )}
+      <Panel of={asked}>{([before, after]) => <Values before={before} after={after} />}</Panel>
       <a href={linkTo('keys', { prefix: folderOf(name), key: name })}>All versions of this key</a>
     </div>
+  );
+}
+
+/** Undefined: the key did not exist. */
+function Values({ before, after }: Readonly<Record<'before' | 'after', Uint8Array | undefined>>) {
+  if (before && after) return <Diff before={before} after={after} />;
+  const only = before ?? after;
+  if (only === undefined) return null;
+  return (
+    <>
+      <p class="hint">
+        {before
+          ? 'The key was deleted. It had this value.'
+          : 'The key was created with this value.'}
+      </p>
+      <Value value={only} />
+    </>
   );
 }

@@ -5,26 +5,29 @@ import { KeysView } from './keys-view.js';
 import { LeasesView } from './leases-view.js';
 import { report, trouble } from './live.js';
 import { LocksView } from './locks-view.js';
-import { WithLogin } from './login.js';
+import { Login, LogoutButton, session } from './login.js';
 import { countText } from './numbers.js';
+import { Outage } from './outage.js';
 import { linkTo, place, titles, type ViewName, views } from './place.js';
-import { setUser, user } from './request.js';
 import { ServersView } from './servers-view.js';
 import { ThemeButton } from './theme.js';
 import { TopView } from './top-view.js';
+import { UndoView } from './undo-view.js';
 import { UsageView } from './usage-view.js';
 import { WatchesView } from './watches-view.js';
+import { WithRights } from './with-rights.js';
 import { WritesView } from './writes-view.js';
 
 const contents: Readonly<Record<ViewName, () => ComponentChild>> = {
   chain: () => <ChainView />,
   servers: () => <ServersView />,
-  keys: () => <WithLogin mayBeStale view={(readable) => <KeysView readable={readable} />} />,
-  changes: () => <WithLogin mayBeStale view={(readable) => <ChangesView readable={readable} />} />,
-  usage: () => <WithLogin view={(readable) => <UsageView readable={readable} />} />,
+  keys: () => <WithRights view={(rights) => <KeysView {...rights} />} />,
+  changes: () => <WithRights view={(rights) => <ChangesView {...rights} />} />,
+  undo: () => <WithRights view={(rights) => <UndoView {...rights} />} />,
+  usage: () => <WithRights view={(rights) => <UsageView {...rights} />} />,
   top: () => <TopView />,
   writes: () => <WritesView />,
-  locks: () => <WithLogin view={(readable) => <LocksView readable={readable} />} />,
+  locks: () => <WithRights view={(rights) => <LocksView {...rights} />} />,
   leases: () => <LeasesView />,
   watches: () => <WatchesView />,
 };
@@ -52,13 +55,15 @@ export function Console() {
         </nav>
         <div class="bar-end">
           <Health />
-          <UserButton />
+          <LogoutButton />
           <ThemeButton />
         </div>
       </header>
-      <main key={user.value?.name}>
+      <main>
         <h1 class="unseen">{titles[view]}</h1>
-        <Fragment key={view}>{contents[view]()}</Fragment>
+        <Outage />
+        <Login />
+        <Fragment key={`${view} ${session.value}`}>{contents[view]()}</Fragment>
       </main>
     </>
   );
@@ -66,7 +71,7 @@ export function Console() {
 
 function Health() {
   const status = report.value;
-  if (trouble.value !== '') return <Light tone="bad" text="No answer" />;
+  if (trouble.value !== undefined) return <Light tone="bad" text="No answer" />;
   if (status === undefined) return <Light tone="wait" text="Connecting" />;
   const count = status.problems.length;
   if (count === 0) return <Light tone="good" text="Healthy" />;
@@ -81,15 +86,5 @@ function Light({ tone, text }: { readonly tone: string; readonly text: string })
         {text}
       </a>
     </span>
-  );
-}
-
-function UserButton() {
-  const name = user.value?.name;
-  if (name === undefined) return null;
-  return (
-    <button type="button" class="quiet" onClick={() => setUser(undefined)}>
-      Log out {name}
-    </button>
   );
 }

@@ -1,6 +1,7 @@
 import { useEffect, useState } from 'preact/hooks';
 import { type Action, useAction } from './asked.js';
 import { type Outcome, remove, type Stored, store } from './stored.js';
+import { useUnsaved } from './unsaved.js';
 
 export interface EditingOptions {
   readonly name: string;
@@ -58,6 +59,7 @@ export function useEditing({ name, stored, takeDraft, reload }: EditingOptions):
   }, [draft, storedRevision]);
 
   const isChanged = draft !== undefined && draft.isSaved === undefined;
+  useUnsaved(isChanged);
   const base = draft?.base ?? storedRevision;
   const value = draft?.value ?? stored?.value ?? empty;
 

@@ -2,8 +2,8 @@ import { useMemo, useState } from 'preact/hooks';
 import { authorText } from '../../base/author-text.js';
 import { valuePreview } from '../model/value-text.js';
 import { useAsked } from './asked.js';
-import { ErrorNote } from './login.js';
 import { numberText } from './numbers.js';
+import { Panel } from './panel.js';
 import { Time } from './parts.js';
 import { goToKeys, linkTo } from './place.js';
 import { historyOf, type Version } from './stored.js';
@@ -14,6 +14,7 @@ const pageSize = 12;
 interface Props {
   readonly name: string;
   readonly at: number | undefined;
+  readonly historyFrom: number;
   /** The revision of the value that the page shows: the history is read again when it changes. */
   readonly changed: number | undefined;
 }
@@ -21,17 +22,39 @@ interface Props {
 type Pair = Readonly<Record<'before' | 'after', Version>>;
 
 /** The versions of a key that are kept, newest first. */
-export function KeyHistory({ name, at, changed }: Props) {
+export function KeyHistory({ name, at, historyFrom, changed }: Props) {
   const [pages, setPages] = useState(1);
-  const [pair, setPair] = useState<Pair>();
-  const { answer, error } = useAsked(
+  const asked = useAsked(
     (signal) => readVersions(name, pages, signal),
     [pages],
-    changed,
+    `${changed} ${historyFrom}`,
   );
-  if (answer === undefined || answer.versions.length === 0) return <ErrorNote error={error} />;
-  const { versions, hasMore } = answer;
+  return (
+    <Panel of={asked}>
+      {({ versions, hasMore }) =>
+        versions.length > 0 && (
+          <Versions
+            versions={versions}
+            at={at}
+            historyFrom={historyFrom}
+            more={hasMore ? () => setPages(pages + 1) : undefined}
+          />
+        )
+      }
+    </Panel>
+  );
+}
+
+interface VersionsProps extends Pick<Props, 'at' | 'historyFrom'> {
+  readonly versions: readonly Version[];
+  /** Undefined: there are no older ones. */
+  readonly more: (() => void) | undefined;
+}
+
+function Versions({ versions, at, historyFrom, more }: VersionsProps) {
+  const [pair, setPair] = useState<Pair>();
   const shown = versions.find((version) => version.revision <= (at ?? Number.POSITIVE_INFINITY));
+  const oldest = versions.at(-1)?.revision ?? historyFrom;
   return (
     <section class="history">
       <h3>History</h3>
@@ -46,7 +69,9 @@ export function KeyHistory({ name, at, changed }: Props) {
                 type="button"
                 class="version"
                 aria-current={version === shown ? 'true' : undefined}
-                onClick={() => goToKeys({ at: index === 0 ? undefined : revision })}
+                onClick={() =>
+                  goToKeys({ at: index === 0 ? undefined : Math.max(revision, historyFrom) })
+                }
               >
                 <span class="revision">{numberText(revision)}</span>
                 <Preview version={version} />
@@ -73,9 +98,14 @@ export function KeyHistory({ name, at, changed }: Props) {
           );
         })}
       </ol>
-      <ErrorNote error={error} />
-      {hasMore && (
-        <button type="button" onClick={() => setPages(pages + 1)}>
+      {oldest < historyFrom && versions.length > 1 && (
+        <p class="hint">
+          History begins at revision {numberText(historyFrom)}. The version of revision{' '}
+          {numberText(oldest)} opens there: the key still had that value.
+        </p>
+      )}
+      {more && (
+        <button type="button" onClick={more}>
           Show older versions
         </button>
       )}

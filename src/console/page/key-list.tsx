@@ -2,11 +2,10 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import { crumbsOf, type Row } from '../model/folders.js';
 import { afterTyping, useAction, useAsked } from './asked.js';
 import { calmRevision, tick } from './live.js';
-import { ErrorNote } from './login.js';
 import { bytesText, countText, numberText } from './numbers.js';
+import { ErrorNote, Panel } from './panel.js';
 import { Question } from './parts.js';
 import { goToKeys, linkTo, type ViewName } from './place.js';
-import { Restore } from './restore.js';
 import {
   countKeys,
   type KeyCount,
@@ -15,6 +14,7 @@ import {
   type Scope,
   search,
 } from './stored.js';
+import { UndoQuestion } from './undo-question.js';
 
 interface Props {
   readonly scope: Scope;
@@ -95,6 +95,32 @@ export function Crumbs({
   );
 }
 
+/** An undo of the open folder. Its parent gives it the revision as its key, so that the slider ends a preview. */
+function Restore({
+  scope: { prefix, ranges },
+  at,
+}: {
+  readonly scope: Scope;
+  readonly at: number;
+}) {
+  const [isOpen, setOpen] = useState(false);
+  if (isOpen)
+    return (
+      <UndoQuestion
+        keys={{ prefix }}
+        to={at}
+        by="first"
+        readable={ranges}
+        close={() => setOpen(false)}
+      />
+    );
+  return (
+    <button type="button" onClick={() => setOpen(true)}>
+      Restore these keys
+    </button>
+  );
+}
+
 /** The number of keys in a folder, and the way to delete them. */
 function Summary({ scope: { prefix, ranges }, at }: Omit<Props, 'chosen'>) {
   const [asked, setAsked] = useState<KeyCount & { readonly isBusy: boolean }>();
@@ -102,7 +128,7 @@ function Summary({ scope: { prefix, ranges }, at }: Omit<Props, 'chosen'>) {
   const action = useAction();
   // A count is work for the server in proportion to the keys, so a large one is repeated only now and then.
   const known = useRef(0);
-  const { answer } = useAsked(
+  const { answer, error } = useAsked(
     (signal) => countKeys(ranges, { at, signal }),
     [at, deleted],
     at ?? (known.current > 10_000 ? Math.floor(tick.value / 15) : calmRevision.value),
@@ -122,7 +148,11 @@ function Summary({ scope: { prefix, ranges }, at }: Omit<Props, 'chosen'>) {
   return (
     <>
       <div class="buttons summary">
-        <small>{answer === undefined ? 'Counting…' : countText(answer.count, 'key')}</small>
+        <small>
+          {answer === undefined
+            ? error === undefined && 'Counting…'
+            : countText(answer.count, 'key')}
+        </small>
         {prefix !== '' && at === undefined && known.current > 0 && (
           <button
             type="button"
@@ -158,60 +188,61 @@ function Summary({ scope: { prefix, ranges }, at }: Omit<Props, 'chosen'>) {
 
 function Folder({ scope, chosen, at }: Props) {
   const [count, setCount] = useState(pageRows);
-  const { answer, error } = useAsked(
+  const asked = useAsked(
     (signal) => listFolder(scope, count, { at, signal }),
     [count, at],
     at ?? calmRevision.value,
   );
-  if (error !== undefined) return <ErrorNote error={error} />;
-  if (answer === undefined) return <p class="hint">Reading…</p>;
-  if (answer.rows.length === 0) {
-    return (
-      <p class="hint">
-        {at === undefined ? 'There are no keys here.' : 'There were no keys here at that revision.'}
-      </p>
-    );
-  }
+  const none =
+    at === undefined ? 'There are no keys here.' : 'There were no keys here at that revision.';
   return (
-    <>
-      <Rows rows={answer.rows} chosen={chosen} at={at} prefix={scope.prefix} />
-      {answer.hasMore && (
-        <button type="button" onClick={() => setCount(count + pageRows)}>
-          Show more
-        </button>
+    <Panel of={asked}>
+      {({ rows, hasMore }) => (
+        <>
+          {rows.length === 0 ? (
+            <p class="hint">{none}</p>
+          ) : (
+            <Rows rows={rows} chosen={chosen} at={at} prefix={scope.prefix} />
+          )}
+          {hasMore && (
+            <button type="button" onClick={() => setCount(count + pageRows)}>
+              Show more
+            </button>
+          )}
+        </>
       )}
-    </>
+    </Panel>
   );
 }
 
 function Results({ scope, text, chosen, at }: Props & { readonly text: string }) {
   const [rounds, setRounds] = useState(1);
-  const { answer, error, isWaiting } = useAsked(
+  const asked = useAsked(
     async (signal) => {
       await afterTyping();
       return search(scope, { text, rounds }, { at, signal });
     },
     [rounds, at],
   );
-  if (error !== undefined) return <ErrorNote error={error} />;
-  if (answer === undefined) return <p class="hint">Searching…</p>;
-  const { rows, hasMore, searched } = answer;
-  const among = hasMore ? ` among the first ${numberText(searched)}` : '';
   return (
-    <>
-      {rows.length === 0 ? (
-        <p class="hint">
-          No key{among} contains “{text}”.
-        </p>
-      ) : (
-        <Rows rows={rows} chosen={chosen} at={at} prefix={scope.prefix} />
+    <Panel of={asked} loading="Searching…">
+      {({ rows, hasMore, searched }) => (
+        <>
+          {rows.length === 0 ? (
+            <p class="hint">
+              No key{hasMore && ` among the first ${numberText(searched)}`} contains “{text}”.
+            </p>
+          ) : (
+            <Rows rows={rows} chosen={chosen} at={at} prefix={scope.prefix} />
+          )}
+          {hasMore && (
+            <button type="button" disabled={asked.isWaiting} onClick={() => setRounds(rounds + 1)}>
+              Search further
+            </button>
+          )}
+        </>
       )}
-      {hasMore && (
-        <button type="button" disabled={isWaiting} onClick={() => setRounds(rounds + 1)}>
-          Search further
-        </button>
-      )}
-    </>
+    </Panel>
   );
 }
 

@@ -2,25 +2,32 @@ import { useRef, useState } from 'preact/hooks';
 import { useAsked } from './asked.js';
 import { KeyHistory } from './key-history.js';
 import { revision } from './live.js';
-import { ErrorNote } from './login.js';
 import { bytesText, leaseHex, numberText } from './numbers.js';
+import { Panel } from './panel.js';
 import { CopyButton, Facts } from './parts.js';
 import { goToKeys, keysPlace, linkTo } from './place.js';
 import { read, type Stored } from './stored.js';
 import { ValueEditor } from './value-editor.js';
 import { DownloadButton, Value } from './value-view.js';
 
+interface Props {
+  readonly name: string;
+  readonly at: number | undefined;
+  readonly historyFrom: number;
+}
+
 /** One key: its value now or in the past, and its history. */
-export function KeyPanel({ name, at }: { readonly name: string; readonly at: number | undefined }) {
+export function KeyPanel({ name, at, historyFrom }: Props) {
   /** A value of the past that the user wants back. */
   const draft = useRef<Uint8Array>(undefined);
   const known = useRef<Stored>(undefined);
   const [reloads, setReloads] = useState(0);
-  const { answer, error } = useAsked(
+  const asked = useAsked(
     async (signal) => ({ at, stored: await read(name, known.current, { at, signal }) }),
-    [at, reloads],
-    at ?? revision.value,
+    [at],
+    `${at ?? revision.value} ${reloads}`,
   );
+  const { answer } = asked;
   known.current = answer?.stored;
   const restore = (value: Uint8Array): void => {
     draft.current = value;
@@ -40,24 +47,33 @@ export function KeyPanel({ name, at }: { readonly name: string; readonly at: num
         <h2>{name.split(/(?<=\/)/).map((part, at) => [part, <wbr key={at} />])}</h2>
         <CopyButton text={name} />
       </header>
-      <ErrorNote error={error} />
-      {/* The editor stays while a refresh fails: it may hold a draft. */}
-      {answer !== undefined && answer.at === at && (
-        <>
-          {answer.stored && <KeyFacts stored={answer.stored} />}
-          {at === undefined ? (
-            <ValueEditor
-              name={name}
-              stored={answer.stored}
-              takeDraft={takeDraft}
-              reload={() => setReloads((count) => count + 1)}
-            />
-          ) : (
-            <PastValue name={name} stored={answer.stored} restore={restore} />
-          )}
-        </>
+      <Panel of={asked} keepsContent>
+        {(answer) =>
+          answer.at === at && (
+            <>
+              {answer.stored && <KeyFacts stored={answer.stored} />}
+              {at === undefined ? (
+                <ValueEditor
+                  name={name}
+                  stored={answer.stored}
+                  takeDraft={takeDraft}
+                  reload={() => setReloads((count) => count + 1)}
+                />
+              ) : (
+                <PastValue name={name} stored={answer.stored} restore={restore} />
+              )}
+            </>
+          )
+        }
+      </Panel>
+      {answer !== undefined && (
+        <KeyHistory
+          name={name}
+          at={at}
+          historyFrom={historyFrom}
+          changed={answer.stored?.revision}
+        />
       )}
-      {answer !== undefined && <KeyHistory name={name} at={at} changed={answer.stored?.revision} />}
     </section>
   );
 }

@@ -1,13 +1,14 @@
 import { useState } from 'preact/hooks';
 import { fromBase64, keyText } from '../model/key-text.js';
 import { afterTyping, useAction, useAsked } from './asked.js';
+import { ClientOfKey } from './client-of-key.js';
 import { tick } from './live.js';
-import { ErrorNote } from './login.js';
 import { countText, durationText, leaseHex, numberText } from './numbers.js';
+import { ErrorNote, Panel } from './panel.js';
 import { Facts, Question, Table } from './parts.js';
 import { go, linkTo, place } from './place.js';
 import { ask } from './request.js';
-import { scan } from './stored.js';
+import { leasedKeys } from './stored.js';
 
 interface Lease {
   readonly id: string;
@@ -16,23 +17,29 @@ interface Lease {
   readonly keyCount: string;
 }
 
+interface LeaseWithKeys {
+  readonly lease: Lease;
+  /** Base64. */
+  readonly keys: readonly string[];
+}
+
 const pageRows = 50;
 
 export function LeasesView() {
   const chosen = place.value.fields['lease'];
   const [text, setText] = useState('');
   const [rows, setRows] = useState(pageRows);
-  const { answer, error } = useAsked(
+  const asked = useAsked(
     (signal) => ask<{ readonly leases: readonly Lease[] }>('/v1/leases', { signal }),
-    [chosen],
-    tick.value,
+    [],
+    `${tick.value} ${chosen}`,
   );
   const found = useAsked(
     async (signal) => (text !== '' ? keysByLease(text, signal) : undefined),
     [text],
   );
   // By id, so that rows stay in place while keepalives come.
-  const leases = (answer?.leases ?? [])
+  const leases = (asked.answer?.leases ?? [])
     .filter(
       ({ id }) =>
         found.answer?.has(id) ||
@@ -42,33 +49,37 @@ export function LeasesView() {
     .sort((a, b) => a.id.length - b.id.length || (a.id < b.id ? -1 : 1));
   return (
     <>
-      {chosen !== undefined && error?.status !== 401 && <LeasePanel key={chosen} id={chosen} />}
-      <ErrorNote error={error ?? found.error} />
-      {answer !== undefined && (
-        <section class="stack leases">
-          <h2>{countText(answer.leases.length, 'lease')}</h2>
-          <input
-            type="search"
-            aria-label="Search leases"
-            placeholder="Search by key or id"
-            value={text}
-            onInput={(event) => setText(event.currentTarget.value)}
-          />
-          <Table columns={['Lease', 'TTL', 'Left', 'Keys']}>
-            {leases.slice(0, rows).map((lease) => (
-              <LeaseRow key={lease.id} lease={lease} found={found.answer?.get(lease.id)} />
-            ))}
-          </Table>
-          {text !== '' && leases.length === 0 && (
-            <p class="hint">{found.isWaiting ? 'Searching…' : 'No lease has such a key or id.'}</p>
-          )}
-          {leases.length > rows && (
-            <button type="button" onClick={() => setRows(rows + pageRows)}>
-              Show more
-            </button>
-          )}
-        </section>
-      )}
+      {chosen !== undefined && <LeasePanel key={chosen} id={chosen} />}
+      <Panel of={asked}>
+        {(answer) => (
+          <section class="stack leases">
+            <h2>{countText(answer.leases.length, 'lease')}</h2>
+            <input
+              type="search"
+              aria-label="Search leases"
+              placeholder="Search by key or id"
+              value={text}
+              onInput={(event) => setText(event.currentTarget.value)}
+            />
+            <ErrorNote error={found.error} isRepeated />
+            <Table columns={['Lease', 'TTL', 'Left', 'Keys']}>
+              {leases.slice(0, rows).map((lease) => (
+                <LeaseRow key={lease.id} lease={lease} found={found.answer?.get(lease.id)} />
+              ))}
+            </Table>
+            {text !== '' && leases.length === 0 && found.error === undefined && (
+              <p class="hint">
+                {found.isWaiting ? 'Searching…' : 'No lease has such a key or id.'}
+              </p>
+            )}
+            {leases.length > rows && (
+              <button type="button" onClick={() => setRows(rows + pageRows)}>
+                Show more
+              </button>
+            )}
+          </section>
+        )}
+      </Panel>
     </>
   );
 }
@@ -82,8 +93,8 @@ async function keysByLease(
   // Only root may list leases, and root may read all keys.
   const ranges = [{ from: new Uint8Array(0), to: undefined }];
   const found = new Map<string, string>();
-  for await (const entries of scan(ranges, { wanted: 'leased keys', signal })) {
-    for (const { key, lease = '' } of entries) {
+  for await (const entries of leasedKeys(ranges, signal)) {
+    for (const { key, lease } of entries) {
       if (!found.has(lease) && key.toLowerCase().includes(text.toLowerCase()))
         found.set(lease, key);
     }
@@ -91,10 +102,7 @@ async function keysByLease(
   return found;
 }
 
-function leaseWithKeys(
-  id: string,
-  signal: AbortSignal,
-): Promise<{ readonly lease: Lease; readonly keys: readonly string[] }> {
+function leaseWithKeys(id: string, signal: AbortSignal): Promise<LeaseWithKeys> {
   return ask(`/v1/leases/${encodeURIComponent(id)}?keys=true`, { signal });
 }
 
@@ -131,19 +139,27 @@ function LeaseRow({ lease: { id, ttlSeconds, leftMs, keyCount }, found }: RowPro
           countText(count, 'key')
         )}
         {key && count > 1 && <small> and {numberText(count - 1)} more</small>}
+        {key && (
+          <small>
+            written by <ClientOfKey name={key} />
+          </small>
+        )}
       </td>
     </tr>
   );
 }
 
 function LeasePanel({ id }: { readonly id: string }) {
+  const asked = useAsked((signal) => leaseWithKeys(id, signal), [], tick.value);
+  return <Panel of={asked}>{(answer) => <LeaseDetails {...answer} />}</Panel>;
+}
+
+function LeaseDetails({ lease, keys }: LeaseWithKeys) {
+  const { id } = lease;
   const path = `/v1/leases/${encodeURIComponent(id)}`;
   const [isAsked, setAsked] = useState(false);
   const [rows, setRows] = useState(10);
   const action = useAction();
-  const { answer, error } = useAsked((signal) => leaseWithKeys(id, signal), [], tick.value);
-  if (answer === undefined || error !== undefined) return <ErrorNote error={error} />;
-  const { lease, keys } = answer;
   const revoke = async (): Promise<void> => {
     await ask(path, { method: 'DELETE' });
     go('leases');
@@ -174,6 +190,7 @@ function LeasePanel({ id }: { readonly id: string }) {
           TTL: durationText(Number(lease.ttlSeconds) * 1_000),
           Left: durationText(Number(lease.leftMs)),
           Keys: numberText(keys.length),
+          'First key written by': keys[0] && <ClientOfKey name={keyText(fromBase64(keys[0]))} />,
         }}
       />
       <ul class="rows">

@@ -3,11 +3,12 @@ import { textIn } from '../model/key-text.js';
 import { holdersIn, type LeasedKey, type Queue, queuesAmong } from '../model/locks.js';
 import type { KeyRange } from '../model/rights.js';
 import { useAsked } from './asked.js';
+import { ClientOfKey } from './client-of-key.js';
 import { calmRevision, tick } from './live.js';
-import { ErrorNote } from './login.js';
 import { countText, leaseHex, numberText } from './numbers.js';
+import { Panel } from './panel.js';
 import { linkTo } from './place.js';
-import { read, scan } from './stored.js';
+import { leasedKeys, read } from './stored.js';
 
 const pageCards = 24;
 /** Pages of 10,000 keys that are searched until the user asks for all. */
@@ -27,9 +28,8 @@ async function findQueues(
 ): Promise<Search> {
   const keys: LeasedKey[] = [];
   let pages = 0;
-  for await (const entries of scan(readable, { wanted: 'leased keys', signal })) {
-    for (const { key, createRevision, lease = '' } of entries)
-      keys.push({ key, createRevision, lease });
+  for await (const entries of leasedKeys(readable, signal)) {
+    keys.push(...entries);
     pages += 1;
     if (pages > pagesMax + readable.length) {
       // A queue that the last page has cut could show a waiter as its holder.
@@ -45,7 +45,7 @@ export function LocksView({ readable }: { readonly readable: readonly KeyRange[]
   const [pagesMax, setPagesMax] = useState(unaskedPagesMax);
   const [cards, setCards] = useState(pageCards);
   const [pages, setPages] = useState(1);
-  const { answer, error } = useAsked(
+  const asked = useAsked(
     async (signal) => {
       const found = await findQueues(readable, pagesMax, signal);
       setPages(found.pages);
@@ -55,13 +55,9 @@ export function LocksView({ readable }: { readonly readable: readonly KeyRange[]
     // The more keys there are, the rarer is the search.
     pages <= 1 ? calmRevision.value : Math.floor(tick.value / pages),
   );
-  const queues = answer?.queues ?? [];
-  return (
-    <section class="stack">
-      <h2>Locks and elections</h2>
-      <ErrorNote error={error} />
-      {answer === undefined && error === undefined && <p class="hint">Searching…</p>}
-      {answer?.isComplete === false && (
+  const found = ({ queues, isComplete }: Search) => (
+    <>
+      {!isComplete && (
         <p class="note">
           Only the first keys were searched: there may be more locks.{' '}
           <button type="button" class="quiet" onClick={() => setPagesMax(Number.POSITIVE_INFINITY)}>
@@ -69,7 +65,7 @@ export function LocksView({ readable }: { readonly readable: readonly KeyRange[]
           </button>
         </p>
       )}
-      {answer?.isComplete && queues.length === 0 && (
+      {isComplete && queues.length === 0 && (
         <p class="hint">
           Nobody holds a lock now. <code>keychaindb lock NAME</code> takes one.
         </p>
@@ -84,38 +80,69 @@ export function LocksView({ readable }: { readonly readable: readonly KeyRange[]
           Show more of {countText(queues.length, 'lock')}
         </button>
       )}
+    </>
+  );
+  return (
+    <section class="stack">
+      <h2>Locks and elections</h2>
+      <Panel of={asked} loading="Searching…">
+        {found}
+      </Panel>
     </section>
   );
 }
 
-function LockCard({ queue: { name, contenders, nested } }: { readonly queue: Queue }) {
+/** Waiters that a card names. */
+const waitersMax = 3;
+
+function LockCard({ queue }: { readonly queue: Queue }) {
+  const { name, contenders } = queue;
   const key = contenders[0]?.key ?? '';
-  const { answer } = useAsked(
+  const asked = useAsked(
     async (signal) => {
       const stored = await read(key, undefined, { at: undefined, signal });
-      return { key, value: (stored && textIn(stored.value)) ?? '' };
+      return (stored && textIn(stored.value)) ?? '';
     },
     [key],
     calmRevision.value,
   );
-  if (answer?.key !== key) return null;
-  const limit = holdersIn(answer.value);
-  const waiting = Math.max(0, contenders.length - limit);
   return (
     <li class="panel">
       <h3>
         <a href={linkTo('keys', { prefix: `${name}/`, key })}>{name}</a>
       </h3>
-      {contenders.slice(0, limit).map(({ lease, createRevision }) => (
+      <Panel of={asked}>
+        {(value) => <Contenders queue={queue} value={asked.isWaiting ? '' : value} />}
+      </Panel>
+    </li>
+  );
+}
+
+/** @param value of the oldest key */
+function Contenders({
+  queue: { contenders, nested },
+  value,
+}: {
+  readonly queue: Queue;
+  readonly value: string;
+}) {
+  const limit = holdersIn(value);
+  const waiting = contenders.slice(limit);
+  return (
+    <>
+      {contenders.slice(0, limit).map(({ key, lease, createRevision }) => (
         <p key={lease}>
           {nested === undefined ? 'Held by' : 'First in line:'}{' '}
-          {limit === 1 && answer.value !== '' && (
+          {limit === 1 && value !== '' && (
             <>
-              <b>{answer.value.slice(0, 200)}</b>,{' '}
+              <b>{value.slice(0, 200)}</b>,{' '}
             </>
           )}
-          lease <a href={linkTo('leases', { lease })}>{leaseHex(lease)}</a>{' '}
-          <small>since revision {numberText(createRevision)}</small>
+          <ClientOfKey name={key} />
+          <small>
+            lease <a href={linkTo('leases', { lease })}>{leaseHex(lease)}</a>, since revision{' '}
+            {numberText(createRevision)}
+          </small>
         </p>
       ))}
       {nested !== undefined && (
@@ -123,8 +150,12 @@ function LockCard({ queue: { name, contenders, nested } }: { readonly queue: Que
       )}
       <p class="hint">
         {limit > 1 && `A semaphore for ${limit} holders. `}
-        {countText(waiting, 'client waits', 'clients wait')}.
+        {countText(waiting.length, 'client waits', 'clients wait')}
+        {waiting
+          .slice(0, waitersMax)
+          .map(({ key }, at) => [at === 0 ? ': ' : ', ', <ClientOfKey key={key} name={key} />])}
+        {waiting.length > waitersMax ? ', …' : '.'}
       </p>
-    </li>
+    </>
   );
 }

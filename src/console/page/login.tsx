@@ -1,103 +1,59 @@
-import type { ComponentChild } from 'preact';
+import { signal } from '@preact/signals';
 import { useEffect, useRef } from 'preact/hooks';
-import { type AuthAnswer, type KeyRange, readableRanges } from '../model/rights.js';
-import { useAction, useAsked } from './asked.js';
-import { report, tick } from './live.js';
+import { refusalOf } from '../model/refusal.js';
+import { useAction } from './asked.js';
 import { Alert, Message } from './parts.js';
-import { ask, Refusal, readsLocally, setUser } from './request.js';
+import { ask, loginRefusal, setUser, user } from './request.js';
+import { mayDiscard } from './unsaved.js';
 
-interface Props {
-  readonly view: (readable: readonly KeyRange[]) => ComponentChild;
-  /** Without a quorum, the view shows a server's own data. */
-  readonly mayBeStale?: boolean;
-}
+/** Grows when the page must forget what it has shown: at a logout, and when another user logs in. */
+export const session = signal(0);
 
-/** Shows a view with data, after a login if the cluster needs one. */
-export function WithLogin({ view, mayBeStale = false }: Props) {
-  const failed = useRef(false);
-  // A healthy cluster is asked only once.
-  const isInDoubt = mayBeStale && (readsLocally.value || report.value?.problems.length !== 0);
-  const { answer, error } = useAsked(
-    (signal) =>
-      mayBeStale ? askEvenWithoutQuorum(signal) : ask<AuthAnswer>('/v1/auth', { signal }),
-    [],
-    (failed.current || isInDoubt) && tick.value,
-  );
-  useEffect(
-    () => () => {
-      readsLocally.value = false;
-    },
-    [],
-  );
-  failed.current = error !== undefined;
-  if (error?.status === 401)
-    return <Login why={error.reason === 'LOGIN_NEEDED' ? '' : error.message} />;
-  if (answer === undefined) return error && <Alert text={error.message} />;
-  if (answer.enabled && answer.caller === '') return <Login why="" />;
+/** Why the token of the last logout is still valid; '' if the cluster has revoked it. */
+const logoutFailure = signal('');
+
+/** The one login form of the page. It stands above the view, which keeps what the user has typed there. */
+export function Login() {
+  const refusal = loginRefusal.value;
   return (
     <>
-      {readsLocally.value && (
-        <p class="note bad" role="status">
-          <b>This data may be stale.</b> The cluster has no quorum, or this server cannot reach it,
-          so the page shows a server's own store. <a href="#/chain">Chain</a> says what to repair.
+      {logoutFailure.value !== '' && (
+        <p class="note bad" role="alert">
+          This tab has forgotten your token, but <b>the token may be valid until it expires</b>. A
+          new password revokes it. <Message text={logoutFailure.value} />
         </p>
       )}
-      {view(readableRanges(answer))}
+      {refusal && <LoginForm why={refusal.reason === 'LOGIN_NEEDED' ? '' : refusal.message} />}
     </>
   );
 }
 
-/** The strong read of the users also shows whether the cluster has a quorum. A failover takes less than its timeout. */
-async function askEvenWithoutQuorum(signal: AbortSignal): Promise<AuthAnswer> {
-  try {
-    const answer = await ask<AuthAnswer>('/v1/auth', {
-      signal,
-      headers: { 'x-keychaindb-timeout': '2s' },
-    });
-    readsLocally.value = false;
-    return answer;
-  } catch (error) {
-    if (!(error instanceof Refusal) || (error.status !== 503 && error.status !== 504)) throw error;
-    const answer = await ask<AuthAnswer>('/v1/auth?local=true', { signal });
-    readsLocally.value = true;
-    return answer;
-  }
-}
-
-/** An error, or the login that the request needs. */
-export function ErrorNote({ error }: { readonly error: Refusal | undefined }) {
-  if (error === undefined) return null;
-  const isLogin = error.status === 401 && /^(LOGIN|TOKEN)_/.test(error.reason);
-  if (isLogin) return <Login why={error.reason === 'LOGIN_NEEDED' ? '' : error.message} />;
-  // A missing right is no fault.
-  return (
-    <p class={error.status === 403 ? 'note' : 'note bad'} role="alert">
-      <Message text={error.message} />
-    </p>
-  );
-}
-
-/** Shown in place of what needs a user. */
-function Login({ why }: { readonly why: string }) {
+function LoginForm({ why }: { readonly why: string }) {
   const action = useAction();
+  const form = useRef<HTMLFormElement>(null);
+  useEffect(() => form.current?.scrollIntoView({ block: 'nearest' }), []);
   const error = action.error?.message ?? why;
   const submit = (event: SubmitEvent): void => {
     event.preventDefault();
     const fields = new FormData(event.target as HTMLFormElement);
     const [name, password] = [String(fields.get('user')), String(fields.get('password'))];
+    const isAnother = user.value !== undefined && user.value.name !== name;
+    if (isAnother && !mayDiscard()) return;
     action.run(async () => {
       const sent = { method: 'POST', body: { user: name, password } } as const;
       const { token } = await ask<{ readonly token: string }>('/v1/login', sent);
+      logoutFailure.value = '';
+      if (isAnother) session.value += 1;
       setUser({ name, token });
     });
   };
   return (
-    <form class="login panel" onSubmit={submit}>
+    <form ref={form} class="login panel" onSubmit={submit}>
       <h2>Log in</h2>
       <p>This cluster shows its data to users with rights only.</p>
       <label>
         User
-        <input name="user" autocomplete="username" required />
+        <input name="user" autocomplete="username" defaultValue={user.value?.name} required />
       </label>
       <label>
         Password
@@ -109,4 +65,25 @@ function Login({ why }: { readonly why: string }) {
       </button>
     </form>
   );
+}
+
+export function LogoutButton() {
+  const name = user.value?.name;
+  if (name === undefined) return null;
+  return (
+    <button type="button" class="quiet" onClick={() => mayDiscard() && logOut()}>
+      Log out {name}
+    </button>
+  );
+}
+
+/** The tab forgets the token at once, even if the cluster takes long to revoke it. */
+function logOut(): void {
+  const revoked = ask('/v1/logout', { method: 'POST', outlivesPage: true });
+  session.value += 1;
+  setUser(undefined);
+  revoked.catch((thrown: unknown) => {
+    const { needsLogin, reason, message } = refusalOf(thrown);
+    if (!needsLogin && reason !== 'AUTH_OFF') logoutFailure.value = message;
+  });
 }

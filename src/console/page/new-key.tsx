@@ -1,32 +1,34 @@
 import { useState } from 'preact/hooks';
 import { useAction } from './asked.js';
-import { ErrorNote } from './login.js';
+import { KeyField, keyIn } from './key-field.js';
+import { ErrorNote } from './panel.js';
 import { goToKeys } from './place.js';
 import { create } from './stored.js';
+import { useUnsaved } from './unsaved.js';
 import { FormatButton } from './value-editor.js';
 import { UploadButton, Value } from './value-view.js';
 
 export function NewKey({ prefix }: { readonly prefix: string }) {
   const [value, setValue] = useState<Uint8Array>(new Uint8Array(0));
   const [taken, setTaken] = useState('');
+  const [isTyped, setTyped] = useState(false);
+  const release = useUnsaved(isTyped || value.length > 0);
   const action = useAction();
   const submit = (event: SubmitEvent): void => {
     event.preventDefault();
     const fields = new FormData(event.target as HTMLFormElement);
-    const key = String(fields.get('key'));
+    const key = keyIn(fields, 'key');
     action.run(async () => {
       const { type } = await create(key, value, Number(fields.get('seconds')) || undefined);
-      if (type === 'done') goToKeys({ key });
-      else setTaken(key);
+      if (type !== 'done') return setTaken(key);
+      release();
+      goToKeys({ key });
     });
   };
   return (
-    <form class="panel editor" onSubmit={submit}>
+    <form class="panel editor" onSubmit={submit} onInput={() => setTyped(true)}>
       <h2>New key</h2>
-      <label>
-        Key
-        <input name="key" defaultValue={prefix} required autocomplete="off" spellcheck={false} />
-      </label>
+      <KeyField label="Key" name="key" initial={prefix} isRequired />
       <div class="field">
         Value
         <Value value={value} onChange={setValue} />
@@ -37,7 +39,7 @@ export function NewKey({ prefix }: { readonly prefix: string }) {
       </label>
       {taken !== '' && (
         <p class="note" role="alert">
-          The key {taken} exists already: nothing was changed.{' '}
+          The key <code>{taken}</code> exists already: nothing was changed.{' '}
           <button type="button" class="quiet" onClick={() => goToKeys({ key: taken })}>
             Open it
           </button>
@@ -53,7 +55,7 @@ export function NewKey({ prefix }: { readonly prefix: string }) {
         </button>
         <FormatButton value={value} onChange={setValue} />
         <span class="end">
-          <UploadButton action={action} onChange={setValue} />
+          <UploadButton replacesDraft={value.length > 0} action={action} onChange={setValue} />
         </span>
       </div>
     </form>

@@ -12,7 +12,7 @@ export function Message({ text }: { readonly text: string }) {
     <>
       {ended
         .split('`')
-        .map((part, index) => (index % 2 === 0 ? part : <code key={part}>{part}</code>))}
+        .map((part, index) => (index % 2 === 0 ? part : <code key={index}>{part}</code>))}
     </>
   );
 }
@@ -53,15 +53,17 @@ export function Facts({ of }: { readonly of: Readonly<Record<string, ComponentCh
 export function Check({
   label,
   isOn,
+  isDisabled = false,
   set,
 }: {
   readonly label: string;
   readonly isOn: boolean;
+  readonly isDisabled?: boolean;
   readonly set: (isOn: boolean) => void;
 }) {
   return (
     <label class="check hint">
-      <input type="checkbox" checked={isOn} onChange={() => set(!isOn)} />
+      <input type="checkbox" checked={isOn} disabled={isDisabled} onChange={() => set(!isOn)} />
       {label}
     </label>
   );
@@ -106,6 +108,15 @@ export function CopyButton({ text }: { readonly text: string }) {
     >
       {isCopied ? 'Copied' : 'Copy'}
     </button>
+  );
+}
+
+export function Command({ text }: { readonly text: string }) {
+  return (
+    <div class="command">
+      <code>{text}</code>
+      <CopyButton text={text} />
+    </div>
   );
 }
 

@@ -1,4 +1,6 @@
 import { signal } from '@preact/signals';
+import { loginRefusal } from './request.js';
+import { mayDiscard } from './unsaved.js';
 
 /* The part of the address after the `#` says what is shown, so that a link leads there, and the browser's buttons work. */
 
@@ -7,6 +9,7 @@ export const titles = {
   servers: 'Servers',
   keys: 'Keys',
   changes: 'Changes',
+  undo: 'Undo',
   usage: 'Usage',
   top: 'Top',
   writes: 'Writes',
@@ -30,9 +33,28 @@ function placeIn(hash: string): Place {
 
 export const place = signal(placeIn(location.hash));
 
-addEventListener('hashchange', () => {
-  place.value = placeIn(location.hash);
+// The browser has moved already, by a link or by its buttons. If the user stays, the former address becomes its newest one.
+addEventListener('hashchange', ({ oldURL }) => {
+  if (!enter(placeIn(location.hash))) history.pushState(undefined, '', oldURL);
 });
+
+/** False: the user would rather keep a draft. */
+function enter(next: Place): boolean {
+  if (editorOf(next) !== editorOf(place.value) && !mayDiscard()) return false;
+  if (next.view !== place.value.view) loginRefusal.value = undefined;
+  place.value = next;
+  return true;
+}
+
+/** A draft lasts while this stays the same. The editor of a key also stays open in another folder. */
+function editorOf({ view, fields: { key, at, new: isNew } }: Place): string {
+  return JSON.stringify(view === 'keys' ? [key, at, isNew] : view);
+}
+
+/** Undefined: the text is no revision. */
+export function revisionIn(text = ''): number | undefined {
+  return /^[1-9]\d{0,14}$/.test(text) ? Number(text) : undefined;
+}
 
 type Fields = Readonly<Record<string, string | undefined>>;
 
@@ -66,8 +88,7 @@ export function goToKeys(change: KeysChange): void {
 /** Moves through the states of the data, without a new step for the browser's button back. */
 export function slideTo(at: number | undefined): void {
   const link = linkAfter({ at });
-  history.replaceState(undefined, '', link);
-  place.value = placeIn(link);
+  if (enter(placeIn(link))) history.replaceState(undefined, '', link);
 }
 
 function linkAfter(change: KeysChange): string {
@@ -77,5 +98,5 @@ function linkAfter(change: KeysChange): string {
 
 export function keysPlace(): KeysPlace {
   const { prefix = '', key = '', at } = place.value.fields;
-  return { prefix, key, at: at === undefined ? undefined : Number(at) };
+  return { prefix, key, at: revisionIn(at) };
 }

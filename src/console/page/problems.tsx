@@ -1,5 +1,5 @@
 import type { Problem } from '../../api/status/problems.js';
-import { CopyButton, Message } from './parts.js';
+import { Command, Message } from './parts.js';
 
 export function Problems({
   problems,
@@ -21,12 +21,7 @@ export function Problems({
             {steps.map(({ text, command, irreversible }) => (
               <div key={text} class="step">
                 <Message text={text} /> {irreversible && <b>This cannot be undone.</b>}
-                {command !== '' && (
-                  <div class="command">
-                    <code>{command}</code>
-                    <CopyButton text={command} />
-                  </div>
-                )}
+                {command !== '' && <Command text={command} />}
               </div>
             ))}
           </li>

@@ -1,18 +1,6 @@
 import { signal } from '@preact/signals';
-
-/** An error of the API, with what it says to do. */
-export class Refusal extends Error {
-  readonly status: number;
-  readonly reason: string;
-  readonly metadata: Readonly<Record<string, string>>;
-
-  constructor(status: number, reason: string, message: string, metadata = {}) {
-    super(message);
-    this.status = status;
-    this.reason = reason;
-    this.metadata = metadata;
-  }
-}
+import { httpNumber, reasonStatus } from '../../base/errors.js';
+import { noAnswer, Refusal } from '../model/refusal.js';
 
 interface User {
   readonly name: string;
@@ -26,13 +14,17 @@ export const user = signal<User | undefined>(
   JSON.parse(sessionStorage.getItem(stored) ?? 'null') ?? undefined,
 );
 
+/** The refusal that the login form answers; undefined: no request of this view has needed a login. */
+export const loginRefusal = signal<Refusal | undefined>(undefined);
+
 export function setUser(next: User | undefined): void {
   if (next === undefined) sessionStorage.removeItem(stored);
   else sessionStorage.setItem(stored, JSON.stringify(next));
+  loginRefusal.value = undefined;
   user.value = next;
 }
 
-/** The Keys page sets this while the cluster answers no strong read. Reads of keys then go to a server's own store. */
+/** A view of keys sets this while the cluster answers no strong read. Reads of keys then go to a server's own store. */
 export const readsLocally = signal(false);
 
 export interface Sent {
@@ -40,6 +32,8 @@ export interface Sent {
   readonly body?: unknown;
   readonly headers?: Readonly<Record<string, string>>;
   readonly signal?: AbortSignal | undefined;
+  /** The request goes on if the tab is closed. */
+  readonly outlivesPage?: boolean;
 }
 
 /** Longer than the 5 s in which the server answers. */
@@ -47,12 +41,13 @@ const timeoutMs = 8_000;
 
 async function respond(
   path: string,
-  { method = 'GET', body, headers, signal }: Sent,
+  { method = 'GET', body, headers, signal, outlivesPage = false }: Sent,
   late = AbortSignal.timeout(timeoutMs),
 ): Promise<Response> {
   const token = user.peek()?.token;
   const response = await fetch(path, {
     ...{ method, headers: { ...headers, ...(token && { authorization: `Bearer ${token}` }) } },
+    keepalive: outlivesPage,
     signal: signal === undefined ? late : AbortSignal.any([signal, late]),
     ...(body !== undefined && { body: JSON.stringify(body) }),
   }).catch((error: unknown) => {
@@ -61,10 +56,16 @@ async function respond(
       method === 'GET'
         ? ''
         : ' It is not known whether the change was made: check before you repeat it.';
-    throw new Refusal(0, 'NO_ANSWER', `This server does not answer.${outcome}`);
+    throw new Refusal(0, noAnswer, `This server does not answer.${outcome}`);
   });
   if (response.ok) return response;
-  throw await refusalIn(response);
+  throw noted(await refusalIn(response), token);
+}
+
+/** @param token that the request had: the user may have logged in since */
+function noted(refusal: Refusal, token: string | undefined): Refusal {
+  if (refusal.needsLogin && token === user.peek()?.token) loginRefusal.value = refusal;
+  return refusal;
 }
 
 async function refusalIn(response: Response): Promise<Refusal> {
@@ -88,19 +89,30 @@ export async function ask<Answer>(path: string, sent: Sent = {}): Promise<Answer
 
 /** The lines of an answer that goes on until the signal ends it. A line with an error throws. */
 export async function* askLines<Line>(path: string, signal: AbortSignal): AsyncIterable<Line> {
+  const token = user.peek()?.token;
   const { body } = await respond(path, {}, signal);
   const reader = body?.pipeThrough(new TextDecoderStream()).getReader();
+  const next = () =>
+    reader
+      ?.read()
+      .catch(() => Promise.reject(new Refusal(0, noAnswer, 'This server does not answer.')));
   let begun = '';
-  for (let part = await reader?.read(); part?.done === false; part = await reader?.read()) {
+  for (let part = await next(); part?.done === false; part = await next()) {
     const [first = '', ...later] = part.value.split('\n');
     const lines = [begun + first, ...later];
     begun = lines.pop() ?? '';
     for (const line of lines) {
       const answer = JSON.parse(line);
-      if ('message' in answer) throw refusalOf(500, answer, '');
+      if ('message' in answer) throw noted(refusalInLine(answer), token);
       yield answer;
     }
   }
+}
+
+/** The status of the response has left long before. */
+function refusalInLine(line: ErrorJson): Refusal {
+  const status = reasonStatus(line.details?.[0]?.reason ?? '');
+  return refusalOf(status === 'OK' ? 500 : httpNumber[status], line, '');
 }
 
 /** A query string of the fields that are set. The caller has percent-encoded them. */

@@ -1,8 +1,10 @@
 import type { NodeRow, ServerRow, StatusReport } from '../../api/status/report.js';
+import { kindText } from '../model/replicas.js';
 import { phaseOf } from '../model/time-line.js';
 import { useAsked } from './asked.js';
-import { report, tick } from './live.js';
+import { status, tick } from './live.js';
 import { bytesText, durationText, numberText, roughText } from './numbers.js';
+import { Panel } from './panel.js';
 import { Facts, Table } from './parts.js';
 import { linkTo, place } from './place.js';
 import { Problems } from './problems.js';
@@ -15,6 +17,7 @@ interface ServersJson {
 /** The facts in the table. A fact that no server has gets no column. */
 const columns = [
   'State',
+  'Kind',
   'Chain role',
   'Coordinator',
   'Client address',
@@ -29,13 +32,15 @@ const columns = [
 
 /** All servers, and the details of the one that the address names. Where the roles are separate processes, it shows the nodes. */
 export function ServersView() {
-  const status = report.value;
+  return <Panel of={status.value}>{(answer) => <Servers status={answer} />}</Panel>;
+}
+
+function Servers({ status }: { readonly status: StatusReport }) {
   const { answer } = useAsked(
     (signal) => ask<ServersJson>('/v1/servers', { signal }),
     [],
     tick.value,
   );
-  if (status === undefined) return null;
   const { id } = place.value.fields;
   const rows = status.nodes
     .toSorted((a, b) => a.id.localeCompare(b.id, 'en', { numeric: true }))
@@ -62,7 +67,8 @@ export function ServersView() {
           {chosen ? <Facts of={chosen.facts} /> : <p>The cluster has no such member.</p>}
         </section>
       )}
-      <section class="servers" aria-label="Servers">
+      {/* biome-ignore lint/a11y/noNoninteractiveTabindex: the table scrolls, also by the keyboard */}
+      <section class="servers" aria-label="Servers" tabIndex={0}>
         <Table columns={['Server', ...shown]}>
           {rows.map(({ id, key, phase, facts }) => (
             <tr key={key} class={phase}>
@@ -89,7 +95,7 @@ function witnessFacts(witness: ServerRow, { coordinators }: StatusReport): Serve
   const coordinator = coordinators.find(({ id }) => id === witness.coordinator);
   return {
     State: witness.state,
-    'Chain role': witness.role,
+    Kind: 'Witness',
     Zone: witness.zone || undefined,
     Coordinator: coordinator && (coordinator.answered ? coordinator.role : 'no answer'),
     'Peer address': witness.address,
@@ -106,6 +112,7 @@ function factsOf(node: NodeRow, status: StatusReport, clientUrls: readonly strin
     State: server?.state ?? node.state.toLowerCase(),
     'In this state for':
       since === '' ? undefined : durationText(Math.max(0, Date.now() - Date.parse(since))),
+    Kind: kindText(node),
     'Chain role': node.role || undefined,
     'Fed by': node.replica?.source || undefined,
     Zone: node.zone || undefined,

@@ -76,7 +76,7 @@ function TimeField({
   const { answer: time } = useAsked(
     async (signal) => (at === undefined ? undefined : timeOf(readable, { at, signal })),
     [],
-    at,
+    at ?? 0,
   );
   // The page renders every second, which must not overwrite what the user types.
   useEffect(() => {

@@ -1,8 +1,10 @@
 import type { ShownAuthor } from '../../base/author-text.js';
 import { keyAfter } from '../../base/key-order.js';
-import type { KeyEntry, Target } from '../../copy/undo/undo.js';
+import type { Target } from '../../copy/undo/undo.js';
 import { endOfPrefix, type KeysPage, levelOf, type Row } from '../model/folders.js';
 import { fromBase64, keyOf, keyText, percentEncoded, toBase64 } from '../model/key-text.js';
+import type { LeasedKey } from '../model/locks.js';
+import { refusalOf } from '../model/refusal.js';
 import { type KeyRange, rangesWithin } from '../model/rights.js';
 import { ask, askTraced, query, readsLocally } from './request.js';
 
@@ -16,7 +18,7 @@ interface ObjectJson {
   readonly lease?: string;
 }
 
-interface RangeJson {
+export interface RangeJson {
   readonly entries: readonly (ObjectJson & {
     readonly key: string;
     readonly valueBytes?: number;
@@ -38,7 +40,7 @@ export interface Stored {
   readonly lease: string | undefined;
 }
 
-function storedOf({ value, revision, createRevision, version, lease }: ObjectJson): Stored {
+export function storedOf({ value, revision, createRevision, version, lease }: ObjectJson): Stored {
   return {
     value: fromBase64(value),
     ...{ revision: Number(revision), createRevision: Number(createRevision) },
@@ -62,7 +64,7 @@ export function rangeQuery({ from, to }: KeyRange): { from: string; to: string |
   return { from: percentEncoded(from), to: to && percentEncoded(to) };
 }
 
-function local(): true | undefined {
+export function local(): true | undefined {
   return readsLocally.peek() || undefined;
 }
 
@@ -121,50 +123,15 @@ async function keysFrom(
   return { keys: [], isCut: false };
 }
 
-/** A key without its value, which takes long to decode. */
-export interface Entry extends Pick<Stored, 'createRevision' | 'lease'> {
-  readonly key: string;
-  /** Of key and value. */
-  readonly bytes: number;
-}
-
-function entryOf({ key, value, createRevision, lease }: RangeJson['entries'][number]): Entry {
-  const name = fromBase64(key);
-  const padding = value.endsWith('==') ? 2 : Number(value.endsWith('='));
-  const bytes = name.length + (value.length / 4) * 3 - padding;
-  return { key: keyText(name), bytes, createRevision: Number(createRevision), lease };
-}
-
-/** The entries of some ranges, page by page, all at one revision. */
-export async function* scan(
+/** The keys of some ranges that have a lease, page by page, all at one revision. */
+export async function* leasedKeys(
   ranges: readonly KeyRange[],
-  { wanted, signal }: { readonly wanted: 'values' | 'leased keys'; readonly signal: AbortSignal },
-): AsyncGenerator<readonly Entry[]> {
-  const keysOnly = wanted === 'leased keys';
-  for await (const entries of pagesOf(ranges, keysOnly, { at: undefined, signal })) {
-    yield (keysOnly ? entries.filter(({ lease }) => lease) : entries).map(entryOf);
-  }
-}
-
-/** The keys of some ranges with their values. */
-export async function* entriesAt(
-  ranges: readonly KeyRange[],
-  wanted: Wanted,
-): AsyncIterable<KeyEntry> {
-  for await (const entries of pagesOf(ranges, false, wanted)) {
-    yield* entries.map((entry) => ({ ...storedOf(entry), key: fromBase64(entry.key) }));
-  }
-}
-
-async function* pagesOf(
-  ranges: readonly KeyRange[],
-  keysOnly: boolean,
-  wanted: Wanted,
-): AsyncIterable<RangeJson['entries']> {
-  let { at } = wanted;
+  signal: AbortSignal,
+): AsyncGenerator<readonly LeasedKey[]> {
+  let at: number | undefined;
   for (const { from: first, to } of ranges) {
     const pageFrom = (from: Uint8Array): Promise<RangeJson> =>
-      readRange({ from, to }, { limit: 10_000, keysOnly }, { ...wanted, at });
+      readRange({ from, to }, { limit: 10_000, keysOnly: true }, { at, signal });
     for (let next: Promise<RangeJson> | undefined = pageFrom(first); next !== undefined;) {
       const { entries, revision, page }: RangeJson = await next;
       at = Number(revision);
@@ -172,7 +139,11 @@ async function* pagesOf(
       // The server reads the next page while this one is decoded. The caller may stop before it.
       next = page !== '' && last ? pageFrom(keyAfter(fromBase64(last.key))) : undefined;
       next?.catch(() => undefined);
-      yield entries;
+      yield entries.flatMap(({ key, createRevision, lease }) =>
+        lease
+          ? { key: keyText(fromBase64(key)), createRevision: Number(createRevision), lease }
+          : [],
+      );
     }
   }
 }
@@ -323,7 +294,12 @@ export async function historyOf(
     readonly more: boolean;
     readonly historyFrom: string;
   }
-  const path = `/v1/history/${percentEncoded(keyOf(key))}?${query({ limit, before, withTime: true, withAuthor: true, local: local() })}`;
+  const name = percentEncoded(keyOf(key));
+  const fields = { limit, before, withTime: true, withAuthor: true, local: local() };
+  // A browser removes the keys `.` and `..` from a path.
+  const path = /^\.\.?$/.test(key)
+    ? `/v1/history/?${query({ key: name, ...fields })}`
+    : `/v1/history/${name}?${query(fields)}`;
   const { versions, revision, more, historyFrom } = await ask<HistoryJson>(path, { signal });
   return {
     versions: versions.map((version) => ({
@@ -343,9 +319,7 @@ export function extentOfHistory(
 ): Promise<Pick<History, 'historyFrom' | 'revision'>> {
   // The history of any readable key says so. No version is older than revision 1, so no value is sent.
   const first = keyText(range?.from ?? new Uint8Array(0));
-  // A browser removes `.` and `..` from a path.
-  const someKey = /^\.{0,2}$/.test(first) ? `${first}\\x00` : first;
-  return historyOf(someKey, { limit: 1, before: 1, signal });
+  return historyOf(first || '\\x00', { limit: 1, before: 1, signal });
 }
 
 export type Outcome =
@@ -383,13 +357,21 @@ export async function create(
   seconds: number | undefined,
 ): Promise<Outcome> {
   if (seconds === undefined) return store(key, value, 0);
+  const theirs = await read(key, undefined, { at: undefined });
+  if (theirs !== undefined) return { type: 'changed', theirs };
   const lease = await ask<{ readonly id: string }>('/v1/leases', {
     method: 'POST',
     body: { ttlSeconds: seconds },
   });
   const put = { keyBase64: toBase64(keyOf(key)), value: toBase64(value), lease: lease.id };
-  const outcome = await changeIf(key, 0, { put });
-  if (outcome.type === 'changed') await ask(`/v1/leases/${lease.id}`, { method: 'DELETE' });
+  // If this fails too, the lease expires.
+  const revoke = () => ask(`/v1/leases/${lease.id}`, { method: 'DELETE' }).catch(() => undefined);
+  const outcome = await changeIf(key, 0, { put }).catch(async (error: unknown) => {
+    // After any other error the key may exist, and would end with its lease.
+    if (Math.floor(refusalOf(error).status / 100) === 4) await revoke();
+    throw error;
+  });
+  if (outcome.type === 'changed') await revoke();
   return outcome;
 }
 

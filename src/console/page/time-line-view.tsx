@@ -1,14 +1,6 @@
 import { useState } from 'preact/hooks';
 import { recentMs } from '../../telemetry/traffic.js';
-import {
-  type Happening,
-  happeningsOf,
-  type Lane,
-  lanesOf,
-  type Sample,
-  type WriteGap,
-  writeGapsOf,
-} from '../model/time-line.js';
+import { type History, happeningsOf, type Lane, lanesOf, pauseText } from '../model/time-line.js';
 import { spanMs } from './live.js';
 import { clockText } from './numbers.js';
 import { useWidth } from './width.js';
@@ -26,17 +18,17 @@ const spans = { '3 min': 180_000, '15 min': 900_000, '1 hour': recentMs };
 const newsMax = 7;
 
 interface Props {
-  readonly samples: readonly Sample[];
-  readonly elections: readonly Happening[];
-  readonly now: number;
+  readonly history: History;
+  /** The coordinators know of no pause before this time; `null`: of none at all. */
+  readonly knownSince: number | null;
   readonly shownMs: number;
 }
 
 export function TimeLine(props: Props) {
-  const { samples, elections, now } = props;
+  const { history } = props;
   const { ref, width } = useWidth<HTMLDivElement>();
   const [isAll, setAll] = useState(false);
-  const news = happeningsOf(samples, elections).filter(({ at }) => at > now - recentMs);
+  const news = happeningsOf(history).filter(({ at }) => at > history.now - recentMs);
   return (
     <section>
       <div class="buttons">
@@ -72,7 +64,7 @@ export function TimeLine(props: Props) {
       ) : (
         <ol class="news" aria-live="polite">
           {news.slice(0, isAll ? undefined : newsMax).map(({ at, id, text, tone }) => (
-            <li key={`${at} ${id} ${text}`} class={tone}>
+            <li key={`${Math.round(at / 1_000)} ${id} ${text}`} class={tone}>
               <time>{clockText(at)}</time>
               <span>{text}</span>
             </li>
@@ -88,15 +80,14 @@ export function TimeLine(props: Props) {
   );
 }
 
-function Lanes({ samples, elections, now, shownMs, width }: Props & { readonly width: number }) {
+function Lanes({ history, knownSince, shownMs, width }: Props & { readonly width: number }) {
+  const { now, views, pauses, elections } = history;
   const begin = now - shownMs;
-  const shown = samples.slice(
-    Math.max(
-      0,
-      samples.findLastIndex(({ at }) => at <= begin),
-    ),
+  const first = Math.max(
+    0,
+    views.findLastIndex(({ at }) => at <= begin),
   );
-  const lanes = lanesOf(shown);
+  const lanes = lanesOf({ ...history, views: views.slice(first) });
   const letters = Math.max(9, ...lanes.map(({ id }) => id.length));
   const labelWidth = Math.min(width / 3, (letters + 1) * letterWidth);
   const xOf = (at: number): number =>
@@ -127,9 +118,9 @@ function Lanes({ samples, elections, now, shownMs, width }: Props & { readonly w
         <NodeLane key={each.id} of={each} y={index * lane.height} xOf={xOf} />
       ))}
       <WritesLane
-        gaps={writeGapsOf(shown)}
+        pauses={pauses.filter(({ to }) => (to ?? now) > begin)}
         y={lanes.length * lane.height}
-        from={shown.find(({ isPast }) => !isPast)?.at ?? now}
+        from={knownSince ?? now}
         now={now}
         xOf={xOf}
       />
@@ -171,7 +162,7 @@ function NodeLane({
         const width = Math.max(1, xOf(to) - xOf(from) - 1);
         const word = role || phase;
         return (
-          <g key={from} class={phase}>
+          <g key={`${from} ${phase}`} class={phase}>
             <rect x={xOf(from)} y={top} width={width} height={lane.bar}>
               <title>{`${id}: ${word}, ${clockText(from)} to ${clockText(to)}`}</title>
             </rect>
@@ -188,14 +179,14 @@ function NodeLane({
 }
 
 interface WritesProps {
-  readonly gaps: readonly WriteGap[];
+  readonly pauses: History['pauses'];
   readonly y: number;
   readonly from: number;
   readonly now: number;
   readonly xOf: Scale;
 }
 
-function WritesLane({ gaps, y, from, now, xOf }: WritesProps) {
+function WritesLane({ pauses, y, from, now, xOf }: WritesProps) {
   const middle = y + lane.height / 2;
   return (
     <g class="writes">
@@ -203,18 +194,18 @@ function WritesLane({ gaps, y, from, now, xOf }: WritesProps) {
         Writes
       </text>
       <path class="unwatched" d={`M${xOf(0)} ${middle}H${xOf(from)}`}>
-        <title>Before this page was opened, only evictions are marked</title>
+        <title>No running coordinator knows of this time</title>
       </path>
       <path d={`M${xOf(from)} ${middle}H${xOf(now)}`} />
-      {gaps.map((gap) => (
+      {pauses.map((pause) => (
         <rect
-          key={gap.from}
-          x={xOf(gap.from)}
+          key={pause.from}
+          x={xOf(pause.from)}
           y={middle - lane.bar / 2}
-          width={Math.max(3, xOf(gap.to ?? now) - xOf(gap.from))}
+          width={Math.max(3, xOf(pause.to ?? now) - xOf(pause.from))}
           height={lane.bar}
         >
-          <title>No write could be committed</title>
+          <title>{pauseText(pause)}</title>
         </rect>
       ))}
     </g>

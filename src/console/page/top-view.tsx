@@ -2,8 +2,8 @@ import type { Weights } from '../../telemetry/heavy-hitters.js';
 import { shareOf, type TopReport, topOrders } from '../../telemetry/top-report.js';
 import { useAsked } from './asked.js';
 import { tick } from './live.js';
-import { ErrorNote } from './login.js';
 import { bytesText, countText, numberText, spentText } from './numbers.js';
+import { Panel } from './panel.js';
 import { Alert, Table } from './parts.js';
 import { go, linkTo, place } from './place.js';
 import { ask } from './request.js';
@@ -13,7 +13,7 @@ const rowsMax = 20;
 /** The heaviest clients and prefixes of the last minute, as `keychaindb top` shows them. */
 export function TopView() {
   const by = topOrders.find((order) => order === place.value.fields['by']) ?? 'time';
-  const { answer, error } = useAsked(
+  const asked = useAsked(
     (signal) => ask<TopReport>(`/v1/top?by=${by}&limit=${rowsMax}`, { signal }),
     [by],
     tick.value,
@@ -36,8 +36,7 @@ export function TopView() {
           ))}
         </span>
       </div>
-      <ErrorNote error={error} />
-      {answer !== undefined && error === undefined && <Report report={answer} />}
+      <Panel of={asked}>{(report) => <Report report={report} />}</Panel>
     </section>
   );
 }

@@ -1,74 +1,43 @@
-import { useState } from 'preact/hooks';
 import type { KeyRange } from '../model/rights.js';
-import { addKey, emptyUsage, largestFolders, type Usage } from '../model/usage.js';
 import { useAsked } from './asked.js';
 import { Crumbs } from './key-list.js';
-import { ErrorNote } from './login.js';
+import { tick } from './live.js';
 import { bytesText, countText, numberText } from './numbers.js';
+import { Panel } from './panel.js';
 import { Table } from './parts.js';
 import { linkTo, place } from './place.js';
-import { rangesBelow, type Scope, scan } from './stored.js';
+import { type Limits, type Quota, quotasOf, type Size, type Usage, usageOf } from './usage.js';
 
-/** Measuring reads every value, so the page stops after so many bytes until the user asks for all. */
-const unaskedBytesMax = 64 << 20;
-const rowsMax = 25;
+const refreshTicks = 3;
 
-/** The size of the data, and its largest prefixes. */
-export function UsageView({ readable }: { readonly readable: readonly KeyRange[] }) {
-  const { prefix = '' } = place.value.fields;
-  return <Measurement key={prefix} prefix={prefix} ranges={rangesBelow(prefix, readable)} />;
+interface Props {
+  readonly readable: readonly KeyRange[];
+  readonly isRoot: boolean;
 }
 
-function Measurement({ prefix, ranges }: Scope) {
-  const [usage, setUsage] = useState(emptyUsage);
-  const [bytesMax, setBytesMax] = useState(unaskedBytesMax);
-  const {
-    answer: isComplete,
-    error,
-    isWaiting,
-  } = useAsked(
-    async (signal) => {
-      const sum = emptyUsage();
-      for await (const entries of scan(ranges, { wanted: 'values', signal })) {
-        if (sum.bytes > bytesMax) return false;
-        for (const entry of entries) addKey(sum, prefix, entry);
-        setUsage({ ...sum });
-      }
-      return true;
-    },
-    [bytesMax],
-  );
+/** The size of the data, its largest prefixes, and the quotas. */
+export function UsageView({ readable, isRoot }: Props) {
+  const { prefix = '' } = place.value.fields;
+  const round = Math.floor(tick.value / refreshTicks);
+  const asked = useAsked((signal) => usageOf(prefix, readable, signal), [prefix], round);
   return (
-    <section class="stack">
-      <Crumbs view="usage" prefix={prefix} />
-      <p class="lead">
-        {(isWaiting || !isComplete) && 'At least '}
-        <b>{bytesText(usage.bytes)}</b> in <b>{countText(usage.keys, 'key')}</b>
-        {isWaiting && ', measuring…'}
-      </p>
-      <ErrorNote error={error} />
-      {isComplete === false && !isWaiting && (
-        <p class="note">
-          There is more data: these figures cover only the first keys.{' '}
-          <button type="button" class="quiet" onClick={() => setBytesMax(Number.POSITIVE_INFINITY)}>
-            Read all values
-          </button>
-        </p>
-      )}
-      <h2>Largest prefixes</h2>
-      <Folders usage={usage} />
-      <p class="hint">
-        Sizes count keys and their present values. History and the log take more space on the disk.
-      </p>
-    </section>
+    <>
+      <section class="stack usage">
+        <Crumbs
+          view="usage"
+          prefix={(asked.isWaiting ? undefined : asked.answer?.prefix) ?? prefix}
+        />
+        <Panel of={asked}>{(usage) => <Folders usage={usage} />}</Panel>
+      </section>
+      {isRoot && <Quotas round={round} />}
+    </>
   );
 }
 
 function Folders({ usage }: { readonly usage: Usage }) {
-  const folders = largestFolders(usage).slice(0, rowsMax);
-  const rest = (of: 'keys' | 'bytes'): number =>
-    folders.reduce((left, [, folder]) => left - folder[of], usage[of]);
-  const cells = (keys: number, bytes: number) => (
+  const { rows, quota } = usage;
+  const rest = (of: keyof Size): number => rows.reduce((left, row) => left - row[of], usage[of]);
+  const cells = ({ keys, bytes }: Size) => (
     <>
       <td>{numberText(keys)}</td>
       <td>{bytesText(bytes)}</td>
@@ -78,21 +47,96 @@ function Folders({ usage }: { readonly usage: Usage }) {
     </>
   );
   return (
-    <Table columns={['Prefix', 'Keys', 'Size', 'Share']}>
-      {folders.map(([prefix, { keys, bytes }]) => (
-        <tr key={prefix}>
-          <td>
-            <a href={linkTo('usage', { prefix })}>{prefix}</a>
-          </td>
-          {cells(keys, bytes)}
-        </tr>
-      ))}
-      {rest('keys') > 0 && (
-        <tr>
-          <td>(other keys)</td>
-          {cells(rest('keys'), rest('bytes'))}
-        </tr>
-      )}
-    </Table>
+    <>
+      <p class="lead">
+        <b>{bytesText(usage.bytes)}</b> in <b>{countText(usage.keys, 'key')}</b>
+        {quota && <Fullness size={usage} limits={quota} />}
+      </p>
+      <h2>Largest prefixes</h2>
+      <Table columns={['Prefix', 'Keys', 'Size', 'Share']}>
+        {rows.map((row) => (
+          <tr key={row.name}>
+            <td>
+              {row.prefix === undefined ? (
+                row.name
+              ) : (
+                <a href={linkTo('usage', { prefix: row.prefix })}>{row.name}</a>
+              )}
+              {row.quota && <Fullness size={row} limits={row.quota} />}
+            </td>
+            {cells(row)}
+          </tr>
+        ))}
+        {rest('keys') > 0 && (
+          <tr>
+            <td>(other keys)</td>
+            {cells({ keys: rest('keys'), bytes: rest('bytes') })}
+          </tr>
+        )}
+      </Table>
+      <p class="hint">
+        Sizes count keys and their present values. History and the log take more space on the disk.
+      </p>
+    </>
+  );
+}
+
+function Fullness({
+  size,
+  limits: { maxKeys, maxBytes },
+}: {
+  readonly size: Size;
+  readonly limits: Limits;
+}) {
+  const isFull =
+    size.keys >= Number(maxKeys ?? Infinity) || size.bytes >= Number(maxBytes ?? Infinity);
+  const parts = [
+    maxKeys && `${numberText(size.keys)} of ${countText(Number(maxKeys), 'key')}`,
+    maxBytes && `${bytesText(size.bytes)} of ${bytesText(Number(maxBytes))}`,
+  ];
+  return (
+    <small class={isFull ? 'quota full' : 'quota'}>
+      {isFull ? 'Quota is full' : 'Quota'}: {parts.filter(Boolean).join(', ')}
+    </small>
+  );
+}
+
+function Quotas({ round }: { readonly round: number }) {
+  const asked = useAsked(quotasOf, [], round);
+  return (
+    <section class="stack usage" aria-label="Quotas">
+      <h2>Quotas</h2>
+      <Panel of={asked}>
+        {(quotas) =>
+          quotas.length === 0 ? (
+            <p class="hint">
+              No prefix has a quota. <code>keychaindb quota set</code> sets one.
+            </p>
+          ) : (
+            <Table columns={['Limits', 'Fullest']}>
+              {quotas.map((quota) => (
+                <QuotaRow key={quota.prefix} quota={quota} />
+              ))}
+            </Table>
+          )
+        }
+      </Panel>
+    </section>
+  );
+}
+
+function QuotaRow({ quota }: { readonly quota: Quota }) {
+  const { prefix, each, fullest } = quota;
+  return (
+    <tr>
+      <td>
+        {each && 'each folder of '}
+        <a href={linkTo('usage', { prefix })}>{prefix || 'all keys'}</a>
+      </td>
+      <td>
+        <code>{fullest?.name ?? 'no folder yet'}</code>
+        <Fullness size={fullest ?? { keys: 0, bytes: 0 }} limits={quota} />
+      </td>
+    </tr>
   );
 }

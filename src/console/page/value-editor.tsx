@@ -1,8 +1,8 @@
 import { useMemo, useState } from 'preact/hooks';
 import { formatJson, valueText } from '../model/value-text.js';
 import { type Editing, type EditingOptions, useEditing } from './editing.js';
-import { ErrorNote } from './login.js';
 import { numberText } from './numbers.js';
+import { ErrorNote } from './panel.js';
 import { Question } from './parts.js';
 import { linkTo } from './place.js';
 import { Diff, DownloadButton, UploadButton, Value } from './value-view.js';
@@ -20,7 +20,14 @@ export function ValueEditor(props: EditingOptions) {
     <div class="editor">
       {stored === undefined && <p class="hint">There is no such key now. Saving creates it.</p>}
       <Value value={value} onChange={editing.write} onSave={editing.save} />
-      {isBehind && <p class="note">Another client has changed this key since you began.</p>}
+      {isBehind && (
+        <>
+          <p class="note">
+            Another client has {stored ? 'changed' : 'deleted'} this key since you began.
+          </p>
+          {stored && <AgainstTheirs theirs={stored.value} yours={value} />}
+        </>
+      )}
       <ErrorNote error={action.error} />
       <div class="buttons">
         <button
@@ -37,7 +44,7 @@ export function ValueEditor(props: EditingOptions) {
             Discard
           </button>
         )}
-        {isChanged && stored !== undefined && (
+        {isChanged && !isBehind && stored !== undefined && (
           <button type="button" aria-pressed={isReviewed} onClick={() => setReviewed(!isReviewed)}>
             Show changes
           </button>
@@ -45,7 +52,7 @@ export function ValueEditor(props: EditingOptions) {
         <FormatButton value={value} onChange={editing.write} />
         <span class="buttons end">
           <DownloadButton name={name} value={value} />
-          <UploadButton action={action} onChange={editing.write} />
+          <UploadButton replacesDraft={isChanged} action={action} onChange={editing.write} />
           {stored !== undefined && !isChanged && (
             <button type="button" class="quiet risky" onClick={() => setDoomed(stored.revision)}>
               Delete
@@ -72,7 +79,9 @@ export function ValueEditor(props: EditingOptions) {
           Delete <code>{name}</code>? Its versions stay in the history until that is compacted.
         </Question>
       )}
-      {isReviewed && isChanged && stored && <Diff before={stored.value} after={value} />}
+      {isReviewed && isChanged && !isBehind && stored && (
+        <Diff before={stored.value} after={value} />
+      )}
     </div>
   );
 }
@@ -140,6 +149,16 @@ function Conflict({
           </button>
         </figure>
       </div>
+      {theirs && <AgainstTheirs theirs={theirs.value} yours={editing.value} />}
     </section>
+  );
+}
+
+function AgainstTheirs({ theirs, yours }: Readonly<Record<'theirs' | 'yours', Uint8Array>>) {
+  return (
+    <div class="editor">
+      <p class="hint">Storing your value would make these changes to theirs:</p>
+      <Diff before={theirs} after={yours} />
+    </div>
   );
 }

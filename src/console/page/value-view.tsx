@@ -13,6 +13,7 @@ import type { Action } from './asked.js';
 import { Code } from './code.js';
 import { bytesText } from './numbers.js';
 import { Check } from './parts.js';
+import { mayDiscard } from './unsaved.js';
 
 interface ValueProps {
   readonly value: Uint8Array;
@@ -107,7 +108,7 @@ interface Layout {
   readonly indented: string | undefined;
 }
 
-/** JSON on one line is shown and edited with indentation, and stays on one line in the value. */
+/** JSON without any white space is shown and edited with indentation, and stays on one line in the value. */
 function TextValue({
   text,
   label,
@@ -129,7 +130,10 @@ function TextValue({
   return (
     <>
       <Code label={label} text={indented ?? text} onChange={onChange && change} onSave={onSave} />
-      {layout.current.indented !== undefined && (
+      {indented === text && (
+        <p class="hint">This is no valid JSON, so it is stored as it is shown.</p>
+      )}
+      {layout.current.indented !== undefined && indented !== text && (
         <Check
           label="Show indented; the stored JSON stays on one line"
           isOn={!isRaw}
@@ -198,9 +202,11 @@ const fileBytesMax = 64 << 20;
 
 /** Reads a file into the draft of a value. It stores nothing. */
 export function UploadButton({
+  replacesDraft,
   action,
   onChange,
 }: {
+  readonly replacesDraft: boolean;
   readonly action: Action;
   readonly onChange: (value: Uint8Array) => void;
 }) {
@@ -209,7 +215,7 @@ export function UploadButton({
       const file = input.files?.[0];
       // Otherwise the same file could not be chosen again.
       input.value = '';
-      if (file === undefined) return;
+      if (file === undefined || (replacesDraft && !mayDiscard())) return;
       if (file.size > fileBytesMax) {
         const sizes = `${bytesText(file.size)}, and the console reads at most ${bytesText(fileBytesMax)}`;
         throw new Error(`the file has ${sizes}: choose a smaller one`);

@@ -19,7 +19,7 @@ export function WayDrawing({ way }: { readonly way: Way }) {
   return (
     <figure class="way">
       <figcaption>
-        {way.revision === '' ? 'This write' : `Revision ${numberText(way.revision)}`} took{' '}
+        {way.revision === '' ? 'This request' : `Revision ${numberText(way.revision)}`} took{' '}
         <b>{timeText(tookUs)}</b>
       </figcaption>
       <div ref={ref}>

@@ -1,18 +1,22 @@
 import { useState } from 'preact/hooks';
 import { type TraceSpan, timeText, type Way, wayOf } from '../model/hops.js';
-import { notableIn } from '../model/request-rates.js';
-import { useAction, useAsked } from './asked.js';
-import { counts, report } from './live.js';
-import { ErrorNote } from './login.js';
+import { refusalOf } from '../model/refusal.js';
+import { pause, useAction, useAsked } from './asked.js';
+import { KeyField, keyIn } from './key-field.js';
+import { tick } from './live.js';
 import { bytesText, clockText } from './numbers.js';
+import { ErrorNote, Panel } from './panel.js';
 import { Question } from './parts.js';
 import { go, linkTo, place } from './place.js';
 import { ask } from './request.js';
 import { type Stored, store } from './stored.js';
+import { useUnsaved } from './unsaved.js';
 import { WayDrawing } from './way-drawing.js';
 
 interface TraceJson {
   readonly spans: readonly TraceSpan[];
+  /** The processes that did not answer. */
+  readonly silent: readonly string[];
 }
 
 /** Writes, followed hop by hop; and those that failed or were slow. */
@@ -40,11 +44,14 @@ interface Overwrite {
 
 function WriteForm() {
   const [overwrite, setOverwrite] = useState<Overwrite>();
+  const [isTyped, setTyped] = useState(false);
+  useUnsaved(isTyped);
   const action = useAction();
   const write = ({ key, value, theirs }: Overwrite): void =>
     action.run(async () => {
       setOverwrite(undefined);
       const outcome = await store(key, value, theirs?.revision ?? 0);
+      setTyped(outcome.type !== 'done');
       if (outcome.type === 'done') go('writes', { trace: outcome.traceId });
       else setOverwrite({ key, value, theirs: outcome.theirs });
     });
@@ -52,18 +59,20 @@ function WriteForm() {
     event.preventDefault();
     const fields = new FormData(event.target as HTMLFormElement);
     const value = new TextEncoder().encode(String(fields.get('value')));
-    write({ key: String(fields.get('key')), value, theirs: undefined });
+    write({ key: keyIn(fields, 'key'), value, theirs: undefined });
   };
   return (
     <>
       <form class="fields" onSubmit={submit} onInput={() => setOverwrite(undefined)}>
-        <label>
-          Key
-          <input name="key" required autocomplete="off" spellcheck={false} />
-        </label>
+        <KeyField label="Key" name="key" isRequired />
         <label>
           Value
-          <input name="value" autocomplete="off" spellcheck={false} />
+          <input
+            name="value"
+            autocomplete="off"
+            spellcheck={false}
+            onInput={({ currentTarget }) => setTyped(currentTarget.value !== '')}
+          />
         </label>
         <button type="submit" class="main" disabled={action.isWaiting}>
           Write and follow
@@ -116,73 +125,90 @@ function TraceForm() {
 const spansTimeoutMs = 2_000;
 const pauseMs = 100;
 
-async function wholeWay(trace: string, signal: AbortSignal): Promise<Way | undefined> {
+interface Found extends Pick<TraceJson, 'silent'> {
+  readonly way: Way | undefined;
+}
+
+async function wholeWay(trace: string, signal: AbortSignal): Promise<Found> {
   const until = Date.now() + spansTimeoutMs;
-  const serving = report.peek()?.nodes.filter(({ state }) => state === 'SERVING').length ?? 1;
   for (;;) {
-    const { spans } = await ask<TraceJson>(`/v1/traces/${encodeURIComponent(trace)}`, { signal });
+    const path = `/v1/traces/${encodeURIComponent(trace)}`;
+    const { spans, silent } = await ask<TraceJson>(path, { signal }).catch(explained);
     const way = wayOf(spans);
-    const isWhole = (way?.hops.filter(({ role }) => role !== 'proxy').length ?? 0) >= serving;
-    if (isWhole || Date.now() > until) return way;
-    await new Promise((resolve) => setTimeout(resolve, pauseMs));
+    if (way?.isWhole || Date.now() > until) return { way, silent };
+    await pause(pauseMs);
   }
+}
+
+function explained(error: unknown): never {
+  if (refusalOf(error).reason !== 'TRACE_NOT_FOUND') throw error;
+  throw new Error(
+    'no running node remembers this write: each keeps the newest 4,096 blocks of writes',
+  );
 }
 
 function FoundWay({ trace }: { readonly trace: string }) {
-  const { answer, error, isWaiting } = useAsked((signal) => wholeWay(trace, signal), [trace]);
-  if (error?.reason === 'TRACE_NOT_FOUND') {
-    return (
-      <p class="note">
-        The nodes do not remember this write any more: each keeps the newest 4,096 blocks of writes.
-      </p>
-    );
-  }
-  if (error !== undefined) return <ErrorNote error={error} />;
-  if (answer === undefined)
-    return <p class="hint">{isWaiting ? 'Asking the nodes…' : 'This was no write.'}</p>;
+  const asked = useAsked((signal) => wholeWay(trace, signal), [trace]);
   return (
-    <section class="panel">
-      <WayDrawing way={answer} />
-      {answer.error !== '' && <p class="note bad">{answer.error}</p>}
+    <Panel of={asked} loading="Asking the nodes…">
+      {({ way, silent }) =>
+        way === undefined ? (
+          <p class="hint">This was no write.</p>
+        ) : (
+          <section class="panel stack">
+            <WayDrawing way={way} />
+            {way.error !== '' && <p class="note bad">{way.error}</p>}
+            {!way.isWhole && (way.error === '' || silent.length > 0) && (
+              <p class="note">
+                This trace is incomplete:{' '}
+                {silent.length > 0
+                  ? `${silent.join(' and ')} did not answer.`
+                  : 'a node has restarted since, or no longer remembers the write.'}
+              </p>
+            )}
+          </section>
+        )
+      }
+    </Panel>
+  );
+}
+
+/** The requests that this server has noted. */
+function Noted() {
+  const asked = useAsked((signal) => ask<TraceJson>('/v1/traces', { signal }), [], tick.value);
+  return (
+    <section>
+      <h2>Slow and failed</h2>
+      <Panel of={asked}>{({ spans }) => <NotedSpans spans={spans} />}</Panel>
     </section>
   );
 }
 
-/** The requests that this server has noted. It is asked again when its metrics tell of a further one. */
-function Noted() {
-  const notable = counts.value === undefined ? 0 : notableIn(counts.value);
-  const { answer, error } = useAsked(
-    (signal) => ask<TraceJson>('/v1/traces', { signal }),
-    [notable],
-  );
+function NotedSpans({ spans }: Pick<TraceJson, 'spans'>) {
+  if (spans.length === 0) {
+    return (
+      <p class="hint">
+        Nothing that this server remembers has failed or was slow. <code>--slow</code> says what
+        counts as slow.
+      </p>
+    );
+  }
   return (
-    <section>
-      <h2>Slow and failed</h2>
-      <ErrorNote error={error} />
-      {answer?.spans.length === 0 && (
-        <p class="hint">
-          Nothing that this server remembers has failed or was slow. <code>--slow</code> says what
-          counts as slow.
-        </p>
-      )}
-      {answer !== undefined && answer.spans.length > 0 && (
-        <ul class="noted">
-          {answer.spans.map((span) => (
-            <li key={span.spanId}>
-              <time>{clockText(span.startUs / 1_000)}</time>
-              <span class="verb">{span.name.replace(/.*\//, '')}</span>
-              <span class="took">{timeText(span.endUs - span.startUs)}</span>
-              <span class="why">{span.error}</span>
-              <a
-                href={linkTo('writes', { trace: span.traceId })}
-                aria-label={`Follow the request at ${clockText(span.startUs / 1_000)}`}
-              >
-                Follow
-              </a>
-            </li>
-          ))}
-        </ul>
-      )}
-    </section>
+    <ul class="noted">
+      {spans.map((span) => (
+        <li key={span.spanId}>
+          <time>{clockText(span.startUs / 1_000)}</time>
+          <span class="verb">{span.name.replace(/.*\//, '')}</span>
+          <span class="took">{timeText(span.endUs - span.startUs)}</span>
+          <span class="why">{span.error}</span>
+          <a
+            href={linkTo('writes', { trace: span.traceId })}
+            aria-label={`Follow the request at ${clockText(span.startUs / 1_000)}`}
+          >
+            Follow
+          </a>
+        </li>
+      ))}
+    </ul>
   );
 }

@@ -5,9 +5,14 @@ import { KeychainError } from '../../base/errors.js';
 import { keyAfter } from '../../base/key-order.js';
 import { deadlineMsMax } from '../../base/limits.js';
 import type { Sequence } from '../../base/sequences.js';
-import type { Changes, KeychainClient, WatchOptions } from '../../client/keychain-client.js';
+import type {
+  Changes,
+  KeychainClient,
+  RangeOptions,
+  WatchOptions,
+} from '../../client/keychain-client.js';
 import type { NodeStatus } from '../../gen/keychaindb/v1/coordinator.js';
-import type { RangeEntry } from '../../gen/keychaindb/v1/kv.js';
+import type { RangeEntry, RangeResponse } from '../../gen/keychaindb/v1/kv.js';
 import type { NameRange } from '../../model/operations/key-range.js';
 import type { KeySelection } from '../../model/operations/key-selection.js';
 import type { KeysInOrder } from '../../model/operations/transaction.js';
@@ -25,6 +30,15 @@ export interface StateAt {
   readonly entries: Sequence<RangeEntry>;
 }
 
+export type StateRead = KeysInOrder &
+  Pick<RangeOptions, 'revision' | 'limit' | 'keysOnly' | 'withTime' | 'findTime'>;
+
+/** The reads that a state takes. The console makes them over HTTP. */
+export interface StateReader {
+  range(read: StateRead): Promise<Pick<RangeResponse, 'revision' | 'time' | 'revisionAtTime'>>;
+  entries(read: StateRead): AsyncIterable<RangeEntry>;
+}
+
 /** Pages outlast a failover. */
 const timeoutMs = deadlineMsMax;
 
@@ -39,7 +53,7 @@ function probeOf({ ranges: [first], span }: KeySelection) {
 
 /** Rejects with COMPACTED if history begins later. */
 export async function revisionAt(
-  client: KeychainClient,
+  client: StateReader,
   keys: KeySelection,
   findTime: number,
 ): Promise<number> {
@@ -50,7 +64,7 @@ export async function revisionAt(
 
 /** Revision 0 is the newest. Rejects with COMPACTED if history begins later. */
 export async function readState(
-  client: KeychainClient,
+  client: StateReader,
   keys: KeySelection,
   moment: Moment,
 ): Promise<StateAt> {
@@ -73,7 +87,7 @@ export async function countSelected(
 }
 
 async function* entriesAt(
-  client: KeychainClient,
+  client: StateReader,
   keys: KeySelection,
   revision: number,
 ): AsyncIterable<RangeEntry> {

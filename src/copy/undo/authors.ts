@@ -2,7 +2,7 @@ import { authorText } from '../../base/author-text.js';
 import { fromMapKey, toMapKey } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { compareKeys } from '../../base/key-order.js';
-import { counted } from '../../base/progress.js';
+import { numberText } from '../../base/number-text.js';
 import { mergeByKey } from '../../base/sequences.js';
 import type { KeyChange } from '../../gen/keychaindb/v1/kv.js';
 import type { Author } from '../../gen/keychaindb/v1/log.js';
@@ -31,10 +31,17 @@ const keysMax = 2_000_000;
 const valueBytesMax = 512 << 20;
 
 export class LastChanges {
+  /** Of all changes, in the order of their first ones. Undefined stands for the changes without a known author. */
+  readonly authors: readonly (Author | undefined)[];
   readonly #changes: Changes;
   readonly #byName: ReadonlyMap<string, LastChange>;
 
-  private constructor(changes: Changes, byName: ReadonlyMap<string, LastChange>) {
+  private constructor(
+    changes: Changes,
+    byName: ReadonlyMap<string, LastChange>,
+    authors: LastChanges['authors'],
+  ) {
+    this.authors = authors;
     this.#changes = changes;
     this.#byName = byName;
   }
@@ -45,13 +52,13 @@ export class LastChanges {
     isSelected?: (author: Author | undefined) => boolean,
   ): Promise<LastChanges> {
     const byName = new Map<string, LastChange>();
-    const authors = new Map<string, Author>();
+    const authors = new Map<string, Author | undefined>();
     for await (const { key, revision, deleted, time, author: given } of changes()) {
       const name = toMapKey(key);
       const { own = 0, other = 0 } = byName.get(name) ?? {};
       // The changes of one author share one object.
-      const id = JSON.stringify(given);
-      if (given !== undefined && !authors.has(id)) authors.set(id, given);
+      const id = JSON.stringify(given ?? null);
+      if (!authors.has(id)) authors.set(id, given);
       const author = authors.get(id);
       const isOwn = isSelected?.(author) === true;
       byName.set(name, {
@@ -65,7 +72,7 @@ export class LastChanges {
       if (byName.size > keysMax || authors.size > keysMax)
         throw tooLarge(`more than ${keysMax} keys have changed`);
     }
-    return new LastChanges(changes, byName);
+    return new LastChanges(changes, byName, [...authors.values()]);
   }
 
   /** The change that gave the key of a step its present state; undefined: it is not known. */
@@ -138,10 +145,10 @@ export function summaryOf(changes: Iterable<Pick<LastChange, 'author'>>): string
   const named = [...counts]
     .sort(([, a], [, b]) => b - a)
     .slice(0, namedMax)
-    .map(([name, keys]) => `${name} (${counted(keys)})`);
+    .map(([name, keys]) => `${name} (${numberText(keys)})`);
   return [
     ...named,
-    ...(counts.size > namedMax ? [`${counted(counts.size - namedMax)} more`] : []),
+    ...(counts.size > namedMax ? [`${numberText(counts.size - namedMax)} more`] : []),
   ].join(', ');
 }
 

@@ -1,7 +1,8 @@
+import { isBy } from '../../base/author-text.js';
 import type { Clock } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
+import { keyText } from '../../base/key-text.js';
 import type { KeyChange } from '../../gen/keychaindb/v1/kv.js';
-import { isBy } from '../../model/operations/author.js';
 import { KeySelection } from '../../model/operations/key-selection.js';
 import type { Moment, StateAt } from '../past/cluster.js';
 import type { Past } from '../past/past.js';
@@ -9,7 +10,10 @@ import { LastChanges, summaryOf } from './authors.js';
 import { deletionOf, isTerminating } from './namespace.js';
 import type { Comparison } from './undo.js';
 
-/* From what a user asks for to the two states that a `Plan` compares. It only reads, and all that it reads comes through `Sources`. */
+/*
+ * From what a user asks for to the two states that a `Plan` compares. It only reads, and all that it reads comes through `Sources`.
+ * The command line and the console both run it.
+ */
 
 export interface UndoRequest {
   readonly keys: KeySelection;
@@ -123,7 +127,7 @@ async function refuseTerminating(keys: KeySelection, { past }: Sources): Promise
   const { entries } = await past.stateAt(namespaceKeys(keys), { revision: 0 });
   for await (const { key, value } of entries) {
     if (!isTerminating(value)) continue;
-    const message = `${Buffer.from(key)} is terminating, and would delete its objects again: wait until \`kubectl get namespace\` no longer lists it`;
+    const message = `${keyText(key)} is terminating, and would delete its objects again: wait until \`kubectl get namespace\` no longer lists it`;
     throw new KeychainError('CONDITION_FAILED', message);
   }
 }
@@ -133,7 +137,7 @@ async function* withoutTerminating({ revision, entries }: StateAt, keys: KeySele
   const namespaces = namespaceKeys(keys);
   for await (const entry of entries) {
     if (namespaces.has(entry.key) && isTerminating(entry.value)) {
-      const message = `${Buffer.from(entry.key)} was already terminating in revision ${revision}: name an earlier state, or none`;
+      const message = `${keyText(entry.key)} was already terminating in revision ${revision}: name an earlier state, or none`;
       throw new KeychainError('CONDITION_FAILED', message);
     }
     yield entry;

@@ -1,4 +1,3 @@
-import { KeychainError } from '../../base/errors.js';
 import { compareKeys } from '../../base/key-order.js';
 import { atOnce, batches, mergeByKey, type Sequence } from '../../base/sequences.js';
 import { writeGuarded } from '../write-guarded.js';
@@ -137,19 +136,6 @@ export function sparingDeletions(
   const checked = async (step: Step): Promise<Step> =>
     step.expected === 0 && (await wasWritten(step.key)) ? { ...step, expected: noRevision } : step;
   return Promise.all(batch.map(checked));
-}
-
-interface KeyHistory {
-  /** Newest first. */
-  readonly versions: readonly { readonly revision: number }[];
-  readonly historyFrom: number;
-}
-
-/** Throws COMPACTED if history no longer tells: a compaction leaves no trace of a deleted key. */
-export function hasVersionAfter({ versions, historyFrom }: KeyHistory, revision: number): boolean {
-  if (historyFrom <= revision) return (versions[0]?.revision ?? 0) > revision;
-  const message = `history no longer says what has changed since revision ${revision}: make a new preview; nothing was written`;
-  throw new KeychainError('COMPACTED', message);
 }
 
 /** The cluster. Its errors have the API's `reason`. */

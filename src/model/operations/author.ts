@@ -1,12 +1,10 @@
-import { authorText } from '../../base/author-text.js';
+import { authorNameMax } from '../../base/author-text.js';
 import { Author, ChainRecord, type Envelope } from '../../gen/keychaindb/v1/log.js';
 import { isRoot } from '../auth/rights.js';
 import type { Users } from '../auth/users.js';
 
 /* Who made a change (A1 to A4 in docs/protocol.md). */
 
-/** Characters of a name that are recorded. */
-const nameMax = 128;
 /** An IP address or the name of a host. */
 const address = /^[\w.:%[\]-]{1,64}$/;
 /** A relay and the server behind it make two. */
@@ -35,9 +33,9 @@ export function statedBy(peer: string, stated: Author | undefined): Author {
 export function recordedAuthor(sender: Author | undefined, user: string | undefined): Author {
   const { address, certificate, via } = sender ?? {};
   return {
-    user: user?.slice(0, nameMax),
+    user: user?.slice(0, authorNameMax),
     address,
-    certificate: certificate?.slice(0, nameMax),
+    certificate: certificate?.slice(0, authorNameMax),
     via,
   };
 }
@@ -75,15 +73,4 @@ function reasonOf(record: ChainRecord['record'], isOwn: boolean): string | undef
 /** A4. @param caller undefined: nobody has logged in */
 export function seesAuthors(users: Users, caller: string | undefined): boolean {
   return !users.enabled || (caller !== undefined && isRoot(users, caller));
-}
-
-/**
- * Does `--by` select this author? It takes a name, an address, or both as the tools print them. A certificate names the author only if no
- * user does. A server on the way is no author.
- */
-export function isBy(author: Author | undefined, name: string): boolean {
-  if (author === undefined) return false;
-  const { certificate, user = certificate, address } = author;
-  if (user === name.slice(0, nameMax) || address === name) return true;
-  return name.includes(' ') && [authorText(author), authorText({ user, address })].includes(name);
 }

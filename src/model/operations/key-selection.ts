@@ -44,7 +44,7 @@ export class KeySelection {
     const root = `/${selected.etcdPrefix ?? etcdPrefixDefault}/`.replaceAll(/\/+/g, '/');
     this.keys = keys;
     this.namespaces = [...new Set(namespaces)];
-    this.#root = toMapKey(Buffer.from(root));
+    this.#root = toMapKey(new TextEncoder().encode(root));
     this.#names = new Set(keys.map(toMapKey));
     this.#wide = [...prefixes.map(toMapKey).map(rangeOfPrefix), ...ranges];
     const whole = joined([...[...this.#names].map(rangeOfName), ...this.#wide]);

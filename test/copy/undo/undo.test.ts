@@ -10,7 +10,6 @@ import { StoredBatches } from '../../../src/copy/undo/stored-batches.js';
 import {
   applyBatch,
   type Batch,
-  hasVersionAfter,
   type KeyEntry,
   Plan,
   type Target,
@@ -128,12 +127,6 @@ t.test('a preview shows the lines that differ, and where a long line does', asyn
   t.match(of(`${'x'.repeat(999)}1`, `${'x'.repeat(999)}2`), [/^- …x{30}1$/, /^\+ …x{30}2$/]);
   t.strictSame(of('\0a', '\0b'), ['- (binary, 2 bytes)', '+ (binary, 2 bytes)']);
   t.equal(of('', 'line\n'.repeat(100)).at(-1), '… and 94 more');
-});
-
-t.test('a compaction since the preview may hide a deletion, and stops the undo', async (t) => {
-  t.equal(hasVersionAfter({ versions: [], historyFrom: 5 }, 5), false);
-  t.equal(hasVersionAfter({ versions: [{ revision: 6 }], historyFrom: 5 }, 5), true);
-  t.throws(() => hasVersionAfter({ versions: [], historyFrom: 6 }, 5), /make a new preview/);
 });
 
 t.test('the local clock is compared with the time that most nodes report', async (t) => {

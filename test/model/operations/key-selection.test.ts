@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
 import t from 'tap';
+import { isBy } from '../../../src/base/author-text.js';
 import { fromMapKey } from '../../../src/base/bytes.js';
-import { isBy } from '../../../src/model/operations/author.js';
 import { isIn } from '../../../src/model/operations/key-range.js';
 import { KeySelection } from '../../../src/model/operations/key-selection.js';
 import { seed } from '../../support/seed.js';

@@ -1,0 +1,136 @@
+import { readdir, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import t from 'tap';
+import { until } from '../../tools/lab/base/until.js';
+import { barriersIn, fits, inBrowser, panels, sceneAt, tour } from '../support/console-scene.js';
+import { planLab, startLab } from '../support/labs.js';
+
+/* What the console says about the chain and the archive, while servers die. */
+
+t.setTimeout(1_800_000);
+
+t.test('a page whose own server was away shows the true pause of writes', inBrowser, async (t) => {
+  const lab = await startLab(t, { servers: 3, hasArchive: true });
+  const [own = '', ...others] = (await lab.serving(lab.ids)).members.map(({ id }) => id).reverse();
+  const { page, see } = await sceneAt(t, lab, own);
+  await see('Losing all servers now would cost no write');
+  const endpoints = others.map((id) => lab.named(id).grpc);
+  const writer = lab.client({ endpoints, timeoutMs: 30_000 });
+  const killedAt = performance.now();
+  let [writtenAt, longestMs] = [killedAt, 0];
+  await lab.kill(own);
+  while (writtenAt - killedAt < 30_000) {
+    await writer.put('key', 'value');
+    longestMs = Math.max(longestMs, performance.now() - writtenAt);
+    writtenAt = performance.now();
+  }
+  await see('This server does not answer');
+  await see('Its lag is unknown while the status is stale');
+  t.equal(await panels(page, 'current').count(), 0, 'no panel of a dead server is current');
+  t.match(await panels(page, 'stale').first().innerText(), /^Stale since \d\d:\d\d:\d\d/);
+  await fits(t, page, 'own-server-dead');
+  t.same(await barriersIn(page), []);
+
+  lab.start(own);
+  const pause = page.locator('.news').getByText(new RegExp(`after a pause of .*lost ${own}`));
+  const [, amount, unit] = /of ([\d.]+) (m?s)/.exec(await pause.last().innerText()) ?? [];
+  const shownMs = Number(amount) * (unit === 's' ? 1_000 : 1);
+  t.comment(`the page says ${shownMs} ms, and the client has waited ${Math.round(longestMs)} ms`);
+  t.ok(Math.abs(shownMs - longestMs) < 1_000, 'the page and the client agree');
+  await see('Healthy');
+  await fits(t, page, 'own-server-back');
+});
+
+t.test('during and after a failover, every page settles', inBrowser, async (t) => {
+  const lab = await startLab(t, { servers: 3, hasArchive: true });
+  const [head = '', middle = '', tail = ''] = (await lab.serving(lab.ids)).members.map(
+    ({ id }) => id,
+  );
+  const scene = await sceneAt(t, lab, middle);
+  const { page, client, open, see } = scene;
+  const { revision } = await client.put('app/mode', 'fast');
+
+  await t.test("a trace that lacks a server's spans says so", async (t) => {
+    await open(`writes?trace=${revision}`);
+    await see('acknowledges it');
+    t.equal(await page.getByText('This trace is incomplete').count(), 0);
+    await lab.kill(head);
+    await page.reload();
+    await see(`This trace is incomplete: ${head} did not answer`);
+    const fields = { keys: 'prefix=app/&key=app/mode', writes: `trace=${revision}` };
+    t.match((await tour(t, scene, 'failover', fields)).get('chain'), `Server ${head} is down`);
+  });
+
+  await t.test('a dead tail promises nothing about the archive', async (t) => {
+    await open('chain');
+    await see('Losing all servers now would cost no write');
+    await lab.kill(tail);
+    await see('No server writes to it now, so its lag is unknown');
+    t.equal((await lab.status(middle)).archive?.lagMs, null);
+  });
+});
+
+t.test('a loss that leaves too few copies stops the writes', inBrowser, async (t) => {
+  const lab = await planLab(t);
+  await lab.launch();
+  const { page, client, see } = await sceneAt(t, lab, 's1');
+  await lab.serving(lab.ids);
+  await client.setMinCopies(3);
+  await lab.kill('s3');
+  await see('Writes have stopped. The chain needs 3 copies of the data, and has 2');
+  await page
+    .locator('.news')
+    .getByText('Writes stopped: the chain lost s3, and had too few copies')
+    .waitFor();
+  t.equal(await page.getByText(/Writes went on.*s3/).count(), 0);
+  await t.rejects(client.put('key', 'value', { timeoutMs: 1_000 }));
+  await fits(t, page, 'too-few-copies');
+  lab.start('s3');
+  await page
+    .locator('.news')
+    .getByText(/Writes went on .* had too few copies/)
+    .waitFor();
+});
+
+t.test('an archive that was emptied is not restorable', inBrowser, async (t) => {
+  const lab = await startLab(t, { servers: 1, hasArchive: true });
+  const { page, client, see } = await sceneAt(t, lab, 'server-1');
+  await client.put('key', 'value');
+  await see('Restorable from revision');
+  const folder = join(lab.dir, 'archive');
+  await until('the folder is empty', async () => {
+    for (const name of await readdir(folder)) await rm(join(folder, name), { recursive: true });
+    return true;
+  });
+  await see('No state is known to be restorable');
+  await see('Nothing is known to be restorable');
+  t.equal(await page.getByText('Restorable from revision').count(), 0);
+  await fits(t, page, 'archive-emptied');
+});
+
+t.test('Chain and Servers show kinds, zones and the witness', inBrowser, async (t) => {
+  const lab = await planLab(t, { ids: ['s1', 's2', 'w'] });
+  lab.named('s1').flags = ['--zone=east'];
+  lab.named('s2').flags = ['--zone=west'];
+  lab.named('w').flags = ['--zone=north', '--witness'];
+  await lab.launch();
+  await lab.addServer('r', { flags: ['--spare', '--zone=west'] });
+  await lab.launch('r');
+  const { page, client, open, see } = await sceneAt(t, lab, 's1');
+  await client.setChainZones(['east', 'west']);
+  await see('The chain stays in east, west');
+  await see('witness in zone north');
+  await page.locator('.replicas').getByText('zone west').waitFor();
+  t.match(await page.locator('.node', { hasText: 's1' }).textContent(), 'Full memberzone east');
+  await fits(t, page, 'zones-chain');
+  await open('servers');
+  await see('Witness');
+  const rows = await page.locator('tbody tr').allInnerTexts();
+  t.match(rows, [
+    /^r\t.*Replica.*west/,
+    /^s1\t.*Full member.*east/,
+    /^s2\t/,
+    /^w\t.*Witness.*north/,
+  ]);
+  await fits(t, page, 'zones-servers');
+});
