@@ -10,15 +10,16 @@ import type {
 import type { Author } from '../gen/keychaindb/v1/log.js';
 import type { OfKind, Subscribers } from '../log/loop/subscribers.js';
 import { Tickets } from '../model/auth/tickets.js';
-import { tokenTtlMsDefault } from '../model/auth/token.js';
 import type { OperationLimits } from '../model/operations/limits.js';
 import { whyNotCertified } from '../model/operations/login.js';
 import { validateOperation, verbOf } from '../model/operations/lookup.js';
 import { nodePolicy, OperationStream } from '../rpc/operation-stream.js';
 import type { Channel, ChannelHandler } from '../rpc/streams/channel.js';
 import type { NodeContext, SharedOptions } from './context.js';
+import { FullestQuota } from './fullest-quota.js';
 import { LimitWatch, sampleMax, type Usage } from './near-limits.js';
 import type { ChainEffect } from './protocol/inputs.js';
+import { viewAsHead } from './protocol/turn.js';
 import { indexBound } from './protocol/writes/space.js';
 import { type SenderOf, sendersAt } from './requests/authors.js';
 import { type Pending, PendingRequests, resultOf } from './requests/pending.js';
@@ -30,10 +31,6 @@ import { Watches } from './watches/watches.js';
 export interface ServingOptions extends SharedOptions {
   readonly random: Random;
   readonly limits: OperationLimits;
-  /** Milliseconds for which a token may lie unused; by default an hour. */
-  readonly tokenTtlMs?: number;
-  /** As the head, record the author of each write (A1); by default true. */
-  readonly authors?: boolean | undefined;
 }
 
 type ServingEffect = OfKind<
@@ -48,6 +45,7 @@ export class Serving {
   readonly reads: Reads;
   readonly writes: Writes;
   readonly watches: Watches;
+  readonly fullestQuota = new FullestQuota();
   readonly #context: NodeContext;
   readonly #options: ServingOptions;
   readonly #tickets: Tickets;
@@ -70,10 +68,10 @@ export class Serving {
 
   constructor(context: NodeContext, options: ServingOptions, tracing: NodeTracing) {
     const { state, clusterClock, versions } = context;
-    const { usage, tokenTtlMs = tokenTtlMsDefault } = options;
+    const { usage, settings } = options;
     this.#context = context;
     this.#options = options;
-    this.#tickets = new Tickets(() => state.ledger, clusterClock, tokenTtlMs);
+    this.#tickets = new Tickets(() => state.ledger, clusterClock, settings.authTokenTtl);
     const parts = { ...context, tickets: this.#tickets };
     this.#pending = new PendingRequests(parts, (of, result) => tracing.answered(of, result));
     this.reads = new Reads(parts, this.#pending);
@@ -160,7 +158,10 @@ export class Serving {
     const { index } = versions;
     const max = indexBound(state, 'keysMax');
     const keys = { count: index.live.keys, max, sample: () => index.sample(sampleMax) };
-    return { leases, users, keys, watches: this.watches };
+    const { fullestQuota, watches } = this;
+    const revision = state.ledger.committedRevision;
+    fullestQuota.update({ index, revision, users: viewAsHead(state) === undefined ? {} : users });
+    return { leases, users, keys, watches, fullestQuota: fullestQuota.found };
   }
 
   /** Fails every request that waits with SHUTTING_DOWN. */

@@ -1,4 +1,6 @@
 import type { DeleteRecord } from '../../gen/keychaindb/v1/log.js';
+import type { Claim } from '../auth/claim.js';
+import type { TokenTimes } from '../auth/logouts.js';
 import type { Users } from '../auth/users.js';
 import { isIn, type NameRange, without } from './key-range.js';
 import type { KeyValue } from './key-value.js';
@@ -26,9 +28,18 @@ export interface KeyState {
   ): readonly Entry[];
 }
 
+/** Live keys, and the bytes of their records (Q1). */
+export interface Size {
+  readonly keys: number;
+  readonly bytes: number;
+}
+
 /** The committed keys of a node. A value that only the disk has reads as empty: the caller must then discard its decision. */
 export interface StoredKeys extends KeyState {
   readonly lacksValues: boolean;
+  /** Undefined: there is no such key. Like `measure`, it needs no value. */
+  recordBytes(name: string): number | undefined;
+  measure(range: NameRange): Size;
 }
 
 /** The new state of single keys; undefined: the key was deleted. */
@@ -115,6 +126,9 @@ export interface Found {
   readonly leases?: FoundLeases;
   /** All users after all entries before. Absent: as for leases. */
   readonly users?: Users;
+  /** Absent: as for leases, or the cluster needs no users. */
+  readonly claim?: Claim | undefined;
+  readonly tokens?: TokenTimes;
   /** Where history begins after all entries before (R20). */
   readonly historyFrom?: () => number;
 }

@@ -8,6 +8,7 @@ import {
   type Version,
 } from '../../../gen/keychaindb/v1/log.js';
 import { encodeBlock, payloadChecksum } from '../../../log/block.js';
+import type { TokenTimes } from '../../../model/auth/logouts.js';
 import { type NameRange, namesOf } from '../../../model/operations/key-range.js';
 import {
   ChangedState,
@@ -16,7 +17,7 @@ import {
   type Written,
 } from '../../../model/operations/key-state.js';
 import type { KeyValue } from '../../../model/operations/key-value.js';
-import { operationOf } from '../../../model/operations/lookup.js';
+import { operationOf, whyTooNew } from '../../../model/operations/lookup.js';
 import {
   deletedRangesOf,
   type LogRecord,
@@ -27,14 +28,15 @@ import { standbyTakes } from '../../../model/operations/standby.js';
 import { objectOf, outcomeOf } from '../../ledger/fold.js';
 import { foundLeases } from '../../ledger/leases.js';
 import { type Ledger, stagedVersionsOf } from '../../ledger/ledger.js';
-import type { Stamp } from '../../ledger/log-time.js';
+import { type Stamp, wallOf } from '../../ledger/log-time.js';
 import { historyFromAfter } from '../compaction/history.js';
 import { hasDoubts, reportingState, whyWriteInDoubt } from '../divergence/doubts.js';
 import { noteLeasesOf, whyNoRoom } from '../expiry/leases.js';
 import type { Evaluated, Refusal, WriteRequest } from '../messages.js';
 import type { NodeState } from '../state.js';
 import { positionOf, type Turn } from '../turn.js';
-import { whyStandby } from './permission.js';
+import { ifCertain, whyStandby } from './permission.js';
+import { QuotaCheck } from './quota-check.js';
 import { whyNoSpace } from './space.js';
 import { bytesOf, waitFor } from './waiting-writes.js';
 
@@ -58,10 +60,12 @@ export class Draft {
   #deleted: NameRange[] = [];
   readonly #staged: Written;
   readonly #leases: FoundLeases;
+  readonly #tokens: TokenTimes;
   /** The newest beginning of history that this block names; 0: it names none. */
   #compacted = 0;
   /** Of the data after the newest entry (R19). */
   #revision: number;
+  #quotas: QuotaCheck | undefined;
   bytes = 0;
 
   constructor(state: NodeState, stamp: Stamp, now: number) {
@@ -70,6 +74,7 @@ export class Draft {
     this.#now = now;
     this.#revision = state.ledger.revision;
     this.#leases = foundLeases(state.ledger, state.active?.epoch ?? 0);
+    this.#tokens = { prolonged: state.ledger.tokens, wall: wallOf(stamp) };
     this.#staged = stagedWrites(state.ledger);
   }
 
@@ -92,13 +97,22 @@ export class Draft {
     assert(active !== undefined, 'a head has an active view');
     const standby = whyStandby(ledger);
     if (standby !== undefined && !standbyTakes(write.asked)) return standby;
+    const tooNew = whyTooNew(write.asked, active);
+    if (tooNew !== undefined) return tooNew;
     const index = ledger.last.index + this.#entries.length + 1;
     const id: EntryId = { generation: active.epoch, index };
     const { asked, stored } = write;
     const staged = new ChangedState(stored, this.#staged, ledger.deletions);
     const keys = new ChangedState(staged, this.#written, this.#deleted);
     const { users } = ledger;
-    const found = { keys, leases: this.#leases, users, historyFrom: this.#historyFrom };
+    const found = {
+      keys,
+      leases: this.#leases,
+      users,
+      claim: write.claim,
+      tokens: this.#tokens,
+      historyFrom: this.#historyFrom,
+    };
     const next = this.#revision + 1;
     const doubts: Refusal[] = [];
     const read = hasDoubts(this.#state) ? this.#doubting(found, write, doubts) : found;
@@ -107,8 +121,17 @@ export class Draft {
     if (doubts.length > 0) return doubts[0];
     const full = whyNoRoom(ledger, record) ?? whyNoSpace(this.#state, record, this.bytes);
     if (full !== undefined) return full;
-    if (record.$case === 'compacted') this.#compacted = record.value.revision;
     const revision = revisionAfter(this.#revision, record);
+    // Q5: a standby stays an exact copy.
+    if (users.quotas !== undefined && standby === undefined) {
+      this.#quotas ??= new QuotaCheck(this.#state, {
+        written: this.#written,
+        deleted: this.#deleted,
+      });
+      const beyond = this.#quotas.admit({ record, revision, stored, keys });
+      if (beyond !== undefined) return ifCertain(this.#state, beyond, this.#now);
+    }
+    if (record.$case === 'compacted') this.#compacted = record.value.revision;
     this.#revision = revision;
     const payload = encoded(ChainRecord, { record });
     this.#entries.push({
@@ -182,6 +205,7 @@ export class Draft {
     this.#requests.clear();
     this.#written.clear();
     this.#deleted = [];
+    this.#quotas = undefined;
     this.bytes = 0;
   }
 
