@@ -2,15 +2,16 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { barriersIn, fits, inBrowser, logIn, sceneAt, tour } from '../support/console-scene.js';
-import { clientFor, enableUsers, startLab } from '../support/labs.js';
+import { clientFor, enableUsers, planLab, startLab } from '../support/labs.js';
 
 /* Tokens and certificates in the console. */
 
 t.setTimeout(900_000);
 
 t.test('with users', inBrowser, async (t) => {
-  const lab = await startLab(t, { servers: 1, args: ['--auth-token-ttl', '5s'] });
-  const scene = await sceneAt(t, lab, 'server-1');
+  const lab = await planLab(t, { count: 1, flags: ['--auth-token-ttl=5s'] });
+  await lab.launch();
+  const scene = await sceneAt(t, lab, 's1');
   const { page, client, open, click, see } = scene;
   await client.put('app/mode', 'fast');
   await enableUsers(client);
@@ -34,7 +35,7 @@ t.test('with users', inBrowser, async (t) => {
     await page.getByRole('link', { name: 'app/' }).waitFor();
     const { token } = JSON.parse(await page.evaluate(`sessionStorage.getItem('keychaindb-user')`));
     const read = () =>
-      lab.fetch('server-1', '/v1/keys/app/mode', { headers: { authorization: `Bearer ${token}` } });
+      lab.fetch('s1', '/v1/keys/app/mode', { headers: { authorization: `Bearer ${token}` } });
     t.equal((await read()).status, 200);
     await Promise.all([page.waitForResponse('**/v1/logout'), click('Log out')]);
     t.match(await (await read()).text(), 'TOKEN_REVOKED');

@@ -1,3 +1,5 @@
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import type { KeychainClient } from '../../src/client/client.js';
 import { runCommand } from '../support/commands.js';
@@ -35,7 +37,11 @@ async function agrees(t: Test, { lab, page }: Users, ...words: readonly string[]
   const shown = await Promise.all(
     steps.map(async (step) => (await step.locator('small, code').allInnerTexts()).join(' ')),
   );
-  const login = [`--endpoints=${lab.named('server-1').grpc}`, '--user=root:secret'];
+  const login = [
+    `--endpoints=${lab.named('server-1').grpc}`,
+    '--user=root',
+    `--password-file=${join(lab.dir, 'password')}`,
+  ];
   const offered = (await page.locator('.question .command code').innerText()).split(' ').slice(4);
   for (const args of [words, offered]) {
     const { stdout, stderr } = await runCommand(['undo', ...login, ...args]);
@@ -181,6 +187,7 @@ t.test('undo', inBrowser, async (t) => {
     await auth.grantRole(name, name);
   }
   await enableUsers(scene.client);
+  await writeFile(join(lab.dir, 'password'), 'secret');
   const as = (user: string) =>
     clientFor(t, {
       endpoints: lab.addresses('proxy'),
