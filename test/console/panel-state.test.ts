@@ -7,10 +7,10 @@ const outage = new Refusal(504, 'DEADLINE', 'late');
 const silence = new Refusal(0, noAnswer, 'silent');
 
 t.test('a panel is loading, current, stale or failed', async (t) => {
-  t.same(panelState(unanswered, silence), { name: 'loading' });
+  t.same(panelState(unanswered, { cause: silence, since: 3 }), { name: 'loading' });
   t.same(panelState({ ...answered, isWaiting: true }, undefined), { name: 'loading' });
   t.same(panelState(answered, undefined), { name: 'current' });
-  t.same(panelState(answered, silence), { name: 'stale', since: 5, cause: silence });
+  t.same(panelState(answered, { cause: silence, since: 3 }), { name: 'stale', since: 3, cause: silence });
   t.same(panelState({ ...unanswered, error: outage }, undefined), {
     name: 'failed',
     cause: outage,

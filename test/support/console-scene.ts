@@ -54,7 +54,7 @@ export async function sceneAt(
     client,
     errors,
     open: (place) => page.goto(`${origin}/#/${place}`),
-    see: (text) => page.getByText(text).first().waitFor(),
+    see: (text) => page.getByText(text).filter({ visible: true }).first().waitFor(),
     click: (name) => page.getByRole('button', { name }).first().click(),
     stored: async (key) => {
       const found = await client.get(key);

@@ -21,21 +21,25 @@ export const unanswered: Asked<never> = {
 
 export type PanelState =
   | { readonly name: 'loading' | 'current' }
-  | { readonly name: 'stale'; readonly since: number; readonly cause: Refusal }
+  | { readonly name: 'stale'; readonly since: number | undefined; readonly cause: Refusal }
   | { readonly name: 'failed'; readonly cause: Refusal };
 
-/**
- * A refusal that is final, such as that of a lease which has ended, replaces the answer. Any other leaves it as stale.
- * @param doubt what makes every answer stale, even one that nothing has asked for again
- */
+/** What makes every answer stale, even one that has just arrived, or that nothing has asked for again. */
+export interface Doubt {
+  readonly cause: Refusal;
+  /** When the data was last known to be current; undefined: nobody knows. */
+  readonly since: number | undefined;
+}
+
+/** A refusal that is final, such as that of a lease which has ended, replaces the answer. Any other leaves it as stale. */
 export function panelState(
   { answeredAt: since, error, isWaiting }: Asked<unknown>,
-  doubt: Refusal | undefined,
+  doubt: Doubt | undefined,
 ): PanelState {
   const isFinal = error !== undefined && !error.isPassing && !error.needsLogin;
   if (error !== undefined && (since === undefined || isFinal))
     return { name: 'failed', cause: error };
-  const cause = error ?? doubt;
-  if (since !== undefined && cause !== undefined) return { name: 'stale', since, cause };
+  if (error !== undefined) return { name: 'stale', since, cause: error };
+  if (since !== undefined && doubt !== undefined) return { name: 'stale', ...doubt };
   return { name: isWaiting || since === undefined ? 'loading' : 'current' };
 }

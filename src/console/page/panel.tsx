@@ -1,13 +1,13 @@
 import { type ComponentChild, createContext, Fragment } from 'preact';
 import { useContext } from 'preact/hooks';
-import { type Asked, panelState } from '../model/panel-state.js';
+import { type Asked, type Doubt, panelState } from '../model/panel-state.js';
 import { noAnswer, type Refusal } from '../model/refusal.js';
-import { trouble } from './live.js';
+import { status, trouble } from './live.js';
 import { clockText } from './numbers.js';
 import { Message } from './parts.js';
 
 /** Why the answers below may be stale although they arrive. */
-export const Doubt = createContext<Refusal | undefined>(undefined);
+export const Doubted = createContext<Doubt | undefined>(undefined);
 
 interface Props<Answer> {
   readonly of: Asked<Answer>;
@@ -24,15 +24,17 @@ export function Panel<Answer>({
   loading = 'Loading…',
   keepsContent = false,
 }: Props<Answer>) {
-  const doubt = useContext(Doubt);
-  const state = panelState(of, trouble.value?.reason === noAnswer ? trouble.value : doubt);
+  const doubt = useContext(Doubted);
+  const cause = trouble.value;
+  const isSilent = cause?.reason === noAnswer;
+  const state = panelState(of, isSilent ? { cause, since: status.peek().answeredAt } : doubt);
   const isShown = of.answeredAt !== undefined && (state.name !== 'failed' || keepsContent);
   return (
     <div class="asked" data-state={state.name} aria-busy={state.name === 'loading'}>
       {state.name === 'loading' && !isShown && <p class="hint">{loading}</p>}
       {state.name === 'stale' && (
         <p class="stale" role="status">
-          <b>Stale since {clockText(state.since)}.</b> <Message text={shortCause(state.cause)} />
+          <b>Stale since {state.since === undefined ? 'an unknown time' : clockText(state.since)}.</b> <Message text={shortCause(state.cause)} />
         </p>
       )}
       {state.name === 'failed' && <ErrorNote error={state.cause} isRepeated />}

@@ -60,7 +60,7 @@ export function TimeLine(props: Props) {
         <li class="election">election</li>
       </ul>
       {news.length === 0 ? (
-        <p class="hint">The chain has not changed in the last hour.</p>
+        <p class="hint">{history.views.length === 0 ? 'No coordinator that answers knows the last hour.' : 'The chain has not changed in the last hour.'}</p>
       ) : (
         <ol class="news" aria-live="polite">
           {news.slice(0, isAll ? undefined : newsMax).map(({ at, id, text, tone }) => (

@@ -1,4 +1,4 @@
-import { useState } from 'preact/hooks';
+import { useRef, useState } from 'preact/hooks';
 import { keyText } from '../model/key-text.js';
 import type { KeyRange } from '../model/rights.js';
 import type { AuthorChoice, UndoKeys, UndoOrder } from '../model/undo-order.js';
@@ -120,8 +120,11 @@ interface AuthorsProps {
 
 function Authors({ preview, by, choose }: AuthorsProps) {
   const { authors } = preview;
-  if (authors.length < 2 && preview.by === undefined && by === 'first') return null;
-  if (authors.length === 0) return null;
+  const hasChoice = authors.length > 1 || preview.by !== undefined;
+  // The choice stays on the page after the user has made it.
+  const wasOffered = useRef(false);
+  wasOffered.current ||= hasChoice;
+  if (!wasOffered.current) return null;
   const named = by === 'all' ? undefined : by === 'first' ? preview.by : by;
   const chosen = named ?? authors;
   const toggle = (name: string, isOn: boolean): void => {

@@ -1,10 +1,11 @@
 import type { ComponentChild } from 'preact';
-import { useEffect } from 'preact/hooks';
+import { useEffect, useMemo } from 'preact/hooks';
 import { Refusal } from '../model/refusal.js';
 import { type AuthAnswer, type KeyRange, readableRanges } from '../model/rights.js';
 import { useAsked } from './asked.js';
-import { report, tick } from './live.js';
-import { Doubt, Panel } from './panel.js';
+import { phaseOf } from '../model/time-line.js';
+import { report, status, tick } from './live.js';
+import { Doubted, Panel } from './panel.js';
 import { ask, loginRefusal, readsLocally } from './request.js';
 
 interface Rights {
@@ -29,16 +30,28 @@ export function WithRights({ view }: Props) {
     },
     [],
   );
+  const doubt = useMemo(
+    () => (readsLocally.value ? { cause: ownStore, since: lossTime() } : undefined),
+    [readsLocally.value],
+  );
   // The panels of the view show their own states.
   if (asked.answer === undefined) return <Panel of={asked}>{() => null}</Panel>;
   return (
-    <Doubt.Provider value={readsLocally.value ? ownStore : undefined}>
+    <Doubted.Provider value={doubt}>
       {view({
         readable: readableRanges(asked.answer),
         isRoot: asked.answer.isRoot || !asked.answer.enabled,
       })}
-    </Doubt.Provider>
+    </Doubted.Provider>
   );
+}
+
+/** When the coordinators last heard all members; undefined: they name no silent one. */
+function lossTime(): number | undefined {
+  const { answer, answeredAt = 0 } = status.peek();
+  const silent = answer?.nodes.filter((node) => phaseOf(node) === 'silent') ?? [];
+  if (silent.length === 0) return undefined;
+  return answeredAt - Math.max(...silent.map(({ silentMs }) => silentMs ?? 0));
 }
 
 async function askRights(signal: AbortSignal): Promise<AuthAnswer> {

@@ -51,9 +51,9 @@ function WriteForm() {
     action.run(async () => {
       setOverwrite(undefined);
       const outcome = await store(key, value, theirs?.revision ?? 0);
-      setTyped(outcome.type !== 'done');
-      if (outcome.type === 'done') go('writes', { trace: outcome.traceId });
-      else setOverwrite({ key, value, theirs: outcome.theirs });
+      if (outcome.type !== 'done') return setOverwrite({ key, value, theirs: outcome.theirs });
+      setTyped(false);
+      go('writes', { trace: outcome.traceId });
     });
   const submit = (event: SubmitEvent): void => {
     event.preventDefault();
