@@ -10,7 +10,11 @@ t.test('a panel is loading, current, stale or failed', async (t) => {
   t.same(panelState(unanswered, { cause: silence, since: 3 }), { name: 'loading' });
   t.same(panelState({ ...answered, isWaiting: true }, undefined), { name: 'loading' });
   t.same(panelState(answered, undefined), { name: 'current' });
-  t.same(panelState(answered, { cause: silence, since: 3 }), { name: 'stale', since: 3, cause: silence });
+  t.same(panelState(answered, { cause: silence, since: 3 }), {
+    name: 'stale',
+    since: 3,
+    cause: silence,
+  });
   t.same(panelState({ ...unanswered, error: outage }, undefined), {
     name: 'failed',
     cause: outage,

@@ -121,11 +121,15 @@ const ours: Readonly<Record<string, Rule>> = {
   getLease: ['read', (place) => ({ id: leases[place], withKeys: true })],
   listLeases: ['root', {}],
   changeAuth: ['root', addRole],
+  usage: ['read', (place) => ({ prefix: key(place) })],
+  changeQuota: ['root', { change: { $case: 'remove', value: text('k') } }],
+  listQuotas: ['root', {}],
   replay: ['root', { revision: 1 }],
   changeStandby: ['root', { change: { $case: 'lag', value: { revisions: 0, at: 0 } } }],
   getAuth: ['none', {}],
   getSalt: ['none', { user: 'reader' }],
   login: ['none', { user: 'reader', password }],
+  logout: ['login', {}],
   session: [
     'write',
     (place, token) => {
@@ -369,6 +373,7 @@ for (const [name, client, services, rules] of tables) {
           const seen = await call(client, definition, fields, caller);
           t.equal(seen, expected(right, caller, place), `${method} ${place} by ${caller}`);
           if (/revoke/i.test(method) && seen === 'served') await grantLeases(operator);
+          if (method === 'logout' && seen === 'served') tokens[caller] = await tokenOf(caller);
         }
       }
     }
@@ -398,8 +403,13 @@ const ofRoutes: Readonly<
   'POST /v1/leases/': ['login', () => ['4711/keep-alive']],
   'DELETE /v1/leases/': ['login', () => ['4711']],
   'POST /v1/login': ['none', () => ['', json({ user: 'reader', password })]],
+  'POST /v1/logout': ['login', () => ['']],
   'GET /v1/auth': ['none', () => ['']],
   'POST /v1/auth': ['root', () => ['', json({ addRole: { name: 'another' } })]],
+  'GET /v1/usage': ['read', (place) => [`?prefix=${key(place)}`]],
+  'GET /v1/quotas': ['root', () => ['']],
+  'POST /v1/quotas': ['root', () => ['', json({ prefix: 'k', maxKeys: 1_000 })]],
+  'DELETE /v1/quotas': ['root', () => ['?prefix=k']],
   'GET /v1/chain/members': ['none', () => ['']],
   'GET /v1/status': ['none', () => ['']],
   'GET /v1/recent': ['none', () => ['']],
@@ -476,6 +486,7 @@ t.test('routes are served by the rights of the caller', async (t) => {
         const [rest, body] = request(place);
         const seen = await fetched(method, `${path}${rest}`, body, caller);
         t.equal(seen, expected(right, caller, place), `${method} ${path} ${place} by ${caller}`);
+        if (path === '/v1/logout' && seen === 'served') tokens[caller] = await tokenOf(caller);
       }
     }
   }

@@ -18,6 +18,7 @@ export const groups: Readonly<Record<string, readonly string[]>> = {
     'cluster-flag',
     'closed-lives',
     'witness',
+    'two-disks',
     'member-trim',
     'bootstrap',
     'advice',
@@ -49,7 +50,7 @@ export const groups: Readonly<Record<string, readonly string[]>> = {
     'memory-limit',
     'missing-engine',
   ],
-  upgrade: ['upgrade', 'upgrade-at-rest', 'upgrade-to-servers', 'demo-reopened'],
+  upgrade: ['upgrade', 'upgrade-at-rest', 'upgrade-quotas', 'upgrade-to-servers', 'demo-reopened'],
   clients: [
     'fuzz',
     'example-service',
@@ -86,7 +87,14 @@ export const groups: Readonly<Record<string, readonly string[]>> = {
     'workers',
     'server-workers',
   ],
-  kubernetes: ['chart-values', 'kubernetes', 'chart', 'chart-bad-days', 'chart-sequences'],
+  kubernetes: [
+    'chart-values',
+    'kubernetes',
+    'quotas-kubernetes',
+    'chart',
+    'chart-bad-days',
+    'chart-sequences',
+  ],
   monitoring: ['alerts', 'tracing', 'jaeger'],
   console: [
     'console',

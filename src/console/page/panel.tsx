@@ -34,7 +34,10 @@ export function Panel<Answer>({
       {state.name === 'loading' && !isShown && <p class="hint">{loading}</p>}
       {state.name === 'stale' && (
         <p class="stale" role="status">
-          <b>Stale since {state.since === undefined ? 'an unknown time' : clockText(state.since)}.</b> <Message text={shortCause(state.cause)} />
+          <b>
+            Stale since {state.since === undefined ? 'an unknown time' : clockText(state.since)}.
+          </b>{' '}
+          <Message text={shortCause(state.cause)} />
         </p>
       )}
       {state.name === 'failed' && <ErrorNote error={state.cause} isRepeated />}

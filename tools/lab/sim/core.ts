@@ -190,9 +190,7 @@ export class Core {
 
   /** Adds nodes that an operator removed or drained and didn't add again. Spares that only a fault made all get a place in the chain. */
   #addMissing(): void {
-    const leader = this.#cluster
-      .of('coordinator')
-      .find(({ raft }) => raft?.status.isCurrent === true);
+    const { leader } = this.#cluster;
     const view = leader?.coordinator?.view;
     if (view === undefined || leader?.coordinator === undefined) return;
     const all = [...view.members, ...view.others];
