@@ -330,7 +330,8 @@ t.test('the console in a browser', inBrowser, async (t) => {
     followsChanges(t, scene),
   );
   await t.test('has no panel that fails in a healthy cluster', async (t) => {
-    const fields = { keys: 'key=account', undo: 'prefix=feed/&to=2' };
+    const { revision } = await scene.client.put('app/a', 'newer');
+    const fields = { keys: 'key=account', undo: `prefix=app/&to=${revision - 1}` };
     for (const [view, text] of await tour(t, scene, 'healthy', fields))
       t.notMatch(text, /Stale since|stopped|asks again/, view);
   });
