@@ -9,39 +9,45 @@ import { planLab, startLab } from '../support/labs.js';
 
 t.setTimeout(1_800_000);
 
-t.test('a page whose own server was away shows the true pause of writes', inBrowser, async (t) => {
-  const lab = await startLab(t, { servers: 3, hasArchive: true });
-  const [own = '', ...others] = (await lab.serving(lab.ids)).members.map(({ id }) => id).reverse();
-  const { page, see } = await sceneAt(t, lab, own);
-  await see('Losing all servers now would cost no write');
-  const endpoints = others.map((id) => lab.named(id).grpc);
-  const writer = lab.client({ endpoints, timeoutMs: 30_000 });
-  const killedAt = performance.now();
-  let [writtenAt, longestMs] = [killedAt, 0];
-  await lab.kill(own);
-  while (writtenAt - killedAt < 30_000) {
-    await writer.put('key', 'value');
-    longestMs = Math.max(longestMs, performance.now() - writtenAt);
-    writtenAt = performance.now();
-  }
-  await see('This server does not answer');
-  await see('Its lag is unknown while the status is stale');
-  t.equal(await panels(page, 'current').count(), 0, 'no panel of a dead server is current');
-  t.match(await panels(page, 'stale').first().innerText(), /^Stale since \d\d:\d\d:\d\d/);
-  await fits(t, page, 'own-server-dead');
-  t.same(await barriersIn(page), []);
+t.test(
+  'a page whose own server was away shows the true pause of writes',
+  inBrowser(),
+  async (t) => {
+    const lab = await startLab(t, { servers: 3, hasArchive: true });
+    const [own = '', ...others] = (await lab.serving(lab.ids)).members
+      .map(({ id }) => id)
+      .reverse();
+    const { page, see } = await sceneAt(t, lab, own);
+    await see('Losing all servers now would cost no write');
+    const endpoints = others.map((id) => lab.named(id).grpc);
+    const writer = lab.client({ endpoints, timeoutMs: 30_000 });
+    const killedAt = performance.now();
+    let [writtenAt, longestMs] = [killedAt, 0];
+    await lab.kill(own);
+    while (writtenAt - killedAt < 30_000) {
+      await writer.put('key', 'value');
+      longestMs = Math.max(longestMs, performance.now() - writtenAt);
+      writtenAt = performance.now();
+    }
+    await see('This server does not answer');
+    await see('Its lag is unknown while the status is stale');
+    t.equal(await panels(page, 'current').count(), 0, 'no panel of a dead server is current');
+    t.match(await panels(page, 'stale').first().innerText(), /^Stale since \d\d:\d\d:\d\d/);
+    await fits(t, page, 'own-server-dead');
+    t.same(await barriersIn(page), []);
 
-  lab.start(own);
-  const pause = page.locator('.news').getByText(new RegExp(`after a pause of .*lost ${own}`));
-  const [, amount, unit] = /of ([\d.]+) (m?s)/.exec(await pause.last().innerText()) ?? [];
-  const shownMs = Number(amount) * (unit === 's' ? 1_000 : 1);
-  t.comment(`the page says ${shownMs} ms, and the client has waited ${Math.round(longestMs)} ms`);
-  t.ok(Math.abs(shownMs - longestMs) < 1_000, 'the page and the client agree');
-  await see('Healthy');
-  await fits(t, page, 'own-server-back');
-});
+    lab.start(own);
+    const pause = page.locator('.news').getByText(new RegExp(`after a pause of .*lost ${own}`));
+    const [, amount, unit] = /of ([\d.]+) (m?s)/.exec(await pause.last().innerText()) ?? [];
+    const shownMs = Number(amount) * (unit === 's' ? 1_000 : 1);
+    t.comment(`the page says ${shownMs} ms, and the client has waited ${Math.round(longestMs)} ms`);
+    t.ok(Math.abs(shownMs - longestMs) < 1_000, 'the page and the client agree');
+    await see('Healthy');
+    await fits(t, page, 'own-server-back');
+  },
+);
 
-t.test('during and after a failover, every page settles', inBrowser, async (t) => {
+t.test('during and after a failover, every page settles', inBrowser(), async (t) => {
   const lab = await startLab(t, { servers: 3, hasArchive: true });
   const [head = '', middle = '', tail = ''] = (await lab.serving(lab.ids)).members.map(
     ({ id }) => id,
@@ -70,7 +76,7 @@ t.test('during and after a failover, every page settles', inBrowser, async (t) =
   });
 });
 
-t.test('a loss that leaves too few copies stops the writes', inBrowser, async (t) => {
+t.test('a loss that leaves too few copies stops the writes', inBrowser(), async (t) => {
   const lab = await planLab(t);
   await lab.launch();
   const { page, client, see } = await sceneAt(t, lab, 's1');
@@ -92,7 +98,7 @@ t.test('a loss that leaves too few copies stops the writes', inBrowser, async (t
     .waitFor();
 });
 
-t.test('an archive that was emptied is not restorable', inBrowser, async (t) => {
+t.test('an archive that was emptied is not restorable', inBrowser(), async (t) => {
   const lab = await startLab(t, { servers: 1, hasArchive: true });
   const { page, client, see } = await sceneAt(t, lab, 'server-1');
   await client.put('key', 'value');
@@ -108,7 +114,7 @@ t.test('an archive that was emptied is not restorable', inBrowser, async (t) => 
   await fits(t, page, 'archive-emptied');
 });
 
-t.test('Chain and Servers show kinds, zones and the witness', inBrowser, async (t) => {
+t.test('Chain and Servers show kinds, zones and the witness', inBrowser(), async (t) => {
   const lab = await planLab(t, { ids: ['s1', 's2', 'w'] });
   lab.named('s1').flags = ['--zone=east'];
   lab.named('s2').flags = ['--zone=west'];

@@ -95,7 +95,7 @@ async function namesClients(t: Test, scene: Scene): Promise<void> {
   t.notMatch(await page.locator('main').innerText(), /tenants|Quotas/);
 }
 
-t.test('the clients of a cluster', inBrowser, async (t) => {
+t.test('the clients of a cluster', inBrowser(), async (t) => {
   const scene = await sceneAt(t, await startLab(t, { servers: 1 }), 'server-1');
   await t.test('Usage has the largest prefix first', (t) => ranksFolders(t, scene));
   await t.test('Usage shows the quotas', (t) => showsQuotas(t, scene));

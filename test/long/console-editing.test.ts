@@ -186,7 +186,7 @@ async function saysThatItSearches(t: Test, { page, client, open, see }: Scene): 
   await see('No other change since');
 }
 
-t.test('keys and their editor', inBrowser, async (t) => {
+t.test('keys and their editor', inBrowser(), async (t) => {
   const scene = await sceneAt(t, await startLab(t, { servers: 1 }), 'server-1');
   await t.test('ask before a draft is lost', (t) => asksBeforeLeaving(t, scene));
   await t.test("show the other client's value, and a diff", (t) => showsConflict(t, scene));

@@ -8,7 +8,7 @@ import { clientFor, enableUsers, planLab, startLab } from '../support/labs.js';
 
 t.setTimeout(900_000);
 
-t.test('with users', inBrowser, async (t) => {
+t.test('with users', inBrowser(), async (t) => {
   const lab = await planLab(t, { count: 1, flags: ['--auth-token-ttl=5s'] });
   await lab.launch();
   const scene = await sceneAt(t, lab, 's1');
@@ -83,7 +83,7 @@ t.test('with users', inBrowser, async (t) => {
   });
 });
 
-t.test("behind TLS with a client's certificate", inBrowser, async (t) => {
+t.test("behind TLS with a client's certificate", inBrowser(), async (t) => {
   const lab = await startLab(t, { servers: 1, args: ['--secure'] });
   const file = (name: string): string => join(lab.dir, 'certs', name);
   lab.tls = { ca: file('ca.crt'), cert: file('admin.crt'), key: file('admin.key') };

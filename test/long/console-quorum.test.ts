@@ -37,7 +37,7 @@ async function restartsAlone(t: Test, scene: Scene, revision: number): Promise<v
   t.match(problems, [{ kind: 'no-leader', command: /start these servers.*keychaindb recover/ }]);
 }
 
-t.test('without a quorum', inBrowser, async (t) => {
+t.test('without a quorum', inBrowser(), async (t) => {
   const lab = await planLab(t);
   await lab.launch();
   await lab.serving(lab.ids);

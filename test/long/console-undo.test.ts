@@ -176,7 +176,7 @@ async function hidesAuthors(t: Test, scene: Users): Promise<void> {
   );
 }
 
-t.test('undo', inBrowser, async (t) => {
+t.test('undo', inBrowser(), async (t) => {
   const lab = await startLab(t, { servers: 1 });
   const scene = await sceneAt(t, lab, 'server-1');
   const { auth } = scene.client;

@@ -311,7 +311,7 @@ async function followsChanges(t: Test, { page, client, head, see, click }: Scene
   await see('Store on disk');
 }
 
-t.test('the console in a browser', inBrowser, async (t) => {
+t.test('the console in a browser', inBrowser(), async (t) => {
   const scene = await sceneFor(t);
   await t.test('shows how the chain loses its head', (t) => losesHead(t, scene));
   await t.test('overwrites no faster client, and shows the past', (t) =>

@@ -10,11 +10,11 @@ import type { Lab } from '../../tools/lab/processes/cluster.js';
 
 const path = chromiumPath();
 
-/** The options of a test that opens a browser. */
-export const inBrowser = {
-  skip: path === undefined && 'there is no Chromium: install it, or name it in CHROMIUM',
-  timeout: 900_000,
-};
+/** The options of a test that opens a browser. tap writes into them, so each test needs its own. */
+export function inBrowser(): { readonly skip: string | false; readonly timeout: number } {
+  const skip = path === undefined && 'there is no Chromium: install it, or name it in CHROMIUM';
+  return { skip, timeout: 900_000 };
+}
 
 export interface Scene {
   readonly lab: Lab;
