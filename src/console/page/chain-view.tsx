@@ -45,10 +45,12 @@ function Chain({ status }: { readonly status: StatusReport }) {
             <p>The chain stays in {zones.join(', ')}, from head to tail.</p>
           </div>
         )}
-        <div class="copies">
-          <h2>Copies</h2>
-          <p class={copies.count < copies.minimum ? 'bad' : ''}>{copiesText(copies)}</p>
-        </div>
+        {copies.count > 0 && (
+          <div class="copies">
+            <h2>Copies</h2>
+            <p class={copies.count < copies.minimum ? 'bad' : ''}>{copiesText(copies)}</p>
+          </div>
+        )}
         <Archive status={status} />
       </section>
       <Problems problems={status.problems} />

@@ -1,5 +1,12 @@
 import type { Problem } from '../../api/status/problems.js';
+import { report } from './live.js';
 import { Command, Message } from './parts.js';
+
+/** An id keeps its case. */
+function beginsWithId(message: string, id: string): boolean {
+  const ids = [id, ...(report.peek()?.nodes.map((node) => node.id) ?? [])];
+  return ids.some((each) => each !== '' && message.startsWith(`${each} `));
+}
 
 export function Problems({
   problems,
@@ -15,9 +22,7 @@ export function Problems({
       <ul>
         {problems.map(({ kind, id, message, steps, passing }) => (
           <li key={`${kind} ${id}`} class={passing || title !== undefined ? 'passing' : ''}>
-            <p>
-              {id !== '' && message.startsWith(`${id} `) ? message : <Message text={message} />}
-            </p>
+            <p>{beginsWithId(message, id) ? message : <Message text={message} />}</p>
             {steps.map(({ text, command, irreversible }) => (
               <div key={text} class="step">
                 <Message text={text} /> {irreversible && <b>This cannot be undone.</b>}

@@ -113,7 +113,8 @@ function factsOf(node: NodeRow, status: StatusReport, clientUrls: readonly strin
     'In this state for':
       since === '' ? undefined : durationText(Math.max(0, Date.now() - Date.parse(since))),
     Kind: kindText(node),
-    'Chain role': node.role || undefined,
+    // A stored view may be old, and lacks the former process of a server that has restarted.
+    'Chain role': (phaseOf(node) !== 'unknown' && node.role) || undefined,
     'Fed by': node.replica?.source || undefined,
     Zone: node.zone || undefined,
     Coordinator: coordinator && (coordinator.answered ? coordinator.role : 'no answer'),
