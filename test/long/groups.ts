@@ -95,7 +95,16 @@ export const groups: Readonly<Record<string, readonly string[]>> = {
     'chart-bad-days',
     'chart-sequences',
   ],
-  monitoring: ['alerts', 'console', 'tracing', 'jaeger'],
+  monitoring: ['alerts', 'tracing', 'jaeger'],
+  console: [
+    'console',
+    'console-chain',
+    'console-clients',
+    'console-editing',
+    'console-login',
+    'console-quorum',
+    'console-undo',
+  ],
   manual: ['manual', 'regions'],
   packaging: ['install', 'packaging', 'release', 'image'],
 };

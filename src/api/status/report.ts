@@ -6,6 +6,7 @@ import {
 } from '../../gen/keychaindb/v1/coordinator.js';
 import { isServing, roleOf } from '../../model/view.js';
 import { type ArchiveReport, archiveProblems, archiveReport } from './archive.js';
+import { type AvailabilityReport, availabilityReport } from './availability.js';
 import { chainProblems, lengthAdvice } from './chain-problems.js';
 import { coordinatorProblems } from './coordinator-problems.js';
 import { type CopiesReport, copiesProblems, copiesReport, minimumAdvice } from './copies.js';
@@ -35,6 +36,7 @@ export interface StatusReport {
   /** The zones that the chain stays in, head first; empty: any. */
   readonly zones: readonly string[];
   readonly copies: CopiesReport;
+  readonly availability: AvailabilityReport;
   /** The coordinators' leader; empty: none. */
   readonly leader: string;
   readonly term: string;
@@ -122,6 +124,7 @@ export function statusReport(
     length: view?.length ?? 0,
     zones: view?.zones?.names ?? [],
     copies: copiesReport(situation),
+    availability: availabilityReport(situation, found),
     leader: cluster.leader,
     term: String(cluster.term),
     noSpace: noSpaceOf(chain),
