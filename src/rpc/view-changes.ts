@@ -1,5 +1,5 @@
+import type { MethodDefinition } from '@grpc/grpc-js';
 import { CoordinatorService } from '../gen/keychaindb/v1/coordinator.js';
-import type { Definition } from './method.js';
 
 /**
  * The calls by which an operator changes the view. Each has an empty response, may be repeated, and is decided by the method of its name
@@ -34,5 +34,5 @@ export type ViewChanges = {
 
 /** The same table as the service's, typed so that a generic name selects its own request. */
 export const viewChangeMethods: {
-  readonly [Name in ViewChange]: Definition<ViewChangeRequest<Name>, object>;
+  readonly [Name in ViewChange]: MethodDefinition<ViewChangeRequest<Name>, object>;
 } = CoordinatorService;

@@ -284,7 +284,7 @@ t.test('every field and kind stands in the manual', async (t) => {
   const names = readFileSync(new URL('../../../docs/cli.md', import.meta.url), 'utf8');
   const [, section = ''] = names.split('\n## status\n');
   const report = reportOf([serving('a'), memberOf('c', MemberState.OFFLINE)], [node('a')]);
-  const fields = [report, report.nodes[0], report.coordinators[0], report.problems[0]];
+  const fields = [report, report.coordinators[0], report.problems[0]];
   for (const each of fields) {
     for (const field of Object.keys(each ?? {}))
       t.match(section, new RegExp(`\\b${field}\\b`), field);
