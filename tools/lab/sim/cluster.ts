@@ -251,6 +251,11 @@ export class SimCluster {
     return work;
   }
 
+  /** Such a cluster closes, and then takes a new server only after `member add`. */
+  get usesKey(): boolean {
+    return this.#options.usesKey === true;
+  }
+
   get installer(): Installer {
     this.#installer ??= new Installer(this, this.random.fork());
     return this.#installer;

@@ -116,12 +116,13 @@ export class Core {
     cluster.histories.newest.lastStore.recover(cluster);
   }
 
-  /** A node deletes a damaged copy only beside a whole store (R31). If every serving one is damaged, an operator does it. */
+  /** A node deletes a damaged copy only beside a whole store of its lineage (R31). Otherwise an operator does it. */
   #decideOnCopies(): void {
     const cluster = this.#cluster;
     const { serving } = cluster;
     const isDamaged = ({ node }: Place): boolean => node !== undefined && isSuspect(node.state);
-    if (serving.length === 0 || !serving.every(isDamaged)) return;
+    const wasRecovered = cluster.ghost.recoveries.size > 0;
+    if (serving.length === 0 || !(wasRecovered || serving.every(isDamaged))) return;
     for (const { fileSystem } of cluster.of('node')) fileSystem.dropCopies('damaged');
   }
 
@@ -178,6 +179,9 @@ export class Core {
       this.#places.add(place);
       this.#cluster.trace('core', `needs ${place.id}: the others of its view are dead`);
     }
+    // The last member's store is damaged. `chain recover` needs the longest log, which any node may have.
+    if (place === undefined && serving.length === 1)
+      for (const each of this.#cluster.of('node')) this.#places.add(each);
   }
 
   /** Does the core have this member, with everything that the member had synced? */
@@ -211,8 +215,10 @@ export class Core {
       if (known !== undefined && !known.drained && known.leaving !== true) continue;
       const machine = this.#cluster.named(id);
       const isReplica = known === undefined ? machine.isSpare : kindOf(known) === 'replica';
-      // A new server needs no command.
-      if (known !== undefined || !machine.isServer || removedIn(view).some((m) => m.id === id))
+      // A new server needs no command, unless the cluster closes without it.
+      const isStranger = machine.isSpare && this.#cluster.usesKey;
+      const isRemoved = removedIn(view).some((m) => m.id === id);
+      if (known !== undefined || !machine.isServer || isRemoved || isStranger)
         this.#cluster.addMember(leader.coordinator.operator, machine, isReplica);
     }
   }

@@ -44,6 +44,13 @@ export async function strikeDuringCopy(
     cluster.changeDisk(copier);
     copier.replaces = true;
   }
+  const isListed = (): boolean => {
+    if (nodesOf(cluster.ghost.decided).some(({ id }) => id === copier.id)) return true;
+    const operator = cluster.leader?.coordinator?.operator;
+    if (operator !== undefined) cluster.addMember(operator, copier, false);
+    return false;
+  };
+  if (cluster.usesKey) await cluster.until('`member add` succeeds', isListed);
   cluster.start(copier);
   const hasBegun = (): boolean =>
     copier.node?.state.up?.heard === true &&
