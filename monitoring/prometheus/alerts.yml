@@ -149,7 +149,7 @@ groups:
       - alert: WritesSlow
         # The limit is --slow. Releases before 0.4.0 do not export it, and get its default.
         expr: >-
-          histogram_quantile(0.99, sum by (job, namespace, cluster, le) (rate(keychaindb_request_duration_seconds_bucket{role="proxy",verb=~"put|delete|txn|compact|grantLease|revokeLease|changeAuth|changeQuota|changeStandby|replay"}[2m])))
+          histogram_quantile(0.99, sum by (job, namespace, cluster, le) (rate(keychaindb_request_duration_seconds_bucket{role="proxy",verb=~"put|delete|txn|compact|grantLease|revokeLease|changeAuth|logout|changeQuota|changeStandby|replay"}[2m])))
           > (max by (job, namespace, cluster) (keychaindb_slow_write_seconds)
             or 0.5 * group by (job, namespace, cluster) (keychaindb_request_duration_seconds_bucket{le="+Inf"}))
         for: 2m

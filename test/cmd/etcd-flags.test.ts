@@ -101,7 +101,7 @@ t.test("etcd's syntax and special values are read as etcd reads them", async (t)
       '--auto-compaction-retention 1000 --auto-compaction-mode revision',
       { historyRevisions: 1_000, historyAge: undefined },
     ],
-    ['--watch-progress-notify-interval 0 --auth-token-ttl 0', { authTokenTtl: undefined }],
+    ['--watch-progress-notify-interval 0 --auth-token-ttl 0', { authTokenTtl: 3_600_000 }],
     [
       '--max-request-bytes 33554432 --max-txn-ops 32768',
       { maxRequestBytes: 10 << 20, maxTxnOps: 4_096 },
