@@ -65,7 +65,8 @@ t.test('servers of 0.3.0 with a CA alone demand certificates, and keep two copie
   for (const server of lab.processes) server.flags = tlsFlags(lab, server.id);
   unpack(lab, '0.3.0/cluster');
   await opensWhole(t, lab, written);
-  t.equal((await lab.serving(lab.ids)).minCopies, 2);
+  // The newest level, and with it the minimum, comes only after the last server is heard.
+  await t.resolves(lab.until('a write needs two copies', ({ minCopies }) => minCopies === 2));
   const stranger = clientFor(t, {
     endpoints: lab.addresses('proxy'),
     tls: { ca: lab.tls.ca },
