@@ -144,13 +144,15 @@ t.test('the open watches are listed by their keys', async (t) => {
     open.push(await fetch(`${api}/watch?${query}`));
   }
   const { watched } = (await (await fetch(`${api}/watches`)).json()) as {
-    watched: { from: string }[];
+    watched: { from: string; clients: unknown[] }[];
   };
   t.same(
-    watched.filter(({ from }) => atob(from).startsWith('listed')),
+    watched
+      .filter(({ from }) => atob(from).startsWith('listed'))
+      .map((each) => ({ ...each, clients: each.clients.length })),
     [
-      { type: 'prefix', from: btoa('listed/'), to: '', watches: 2, paused: 0 },
-      { type: 'range', from: btoa('listed'), to: btoa('m'), watches: 1, paused: 0 },
+      { type: 'prefix', from: btoa('listed/'), to: '', watches: 2, paused: 0, clients: 2 },
+      { type: 'range', from: btoa('listed'), to: btoa('m'), watches: 1, paused: 0, clients: 1 },
     ],
   );
 });
