@@ -81,11 +81,14 @@ export class ChangeRows {
     const revision = Number(line.revision);
     const at = this.#rows.findLastIndex((row) => row.revision <= revision);
     const known = this.#rows[at]?.revision === revision ? this.#rows[at] : undefined;
-    const names = changes.map(({ key }) => keyText(fromBase64(key)));
+    // A transaction may have thousands of keys, so only the listed ones and their scope become text.
+    const scope = keyText(
+      fromBase64(btoa(changes.map(({ key }) => atob(key)).reduce(commonScope))),
+    );
     const listed = changes
       .slice(0, keysMax - (known?.keys.length ?? 0))
-      .map(({ deleted, value }, n) => ({
-        key: names[n] ?? '',
+      .map(({ key, deleted, value }) => ({
+        key: keyText(fromBase64(key)),
         preview: deleted ? undefined : valuePreview(fromBase64(value)),
       }));
     const row: ChangeRow = {
@@ -94,7 +97,7 @@ export class ChangeRows {
       author: first.author,
       keys: [...(known?.keys ?? []), ...listed],
       count: (known?.count ?? 0) + changes.length,
-      scope: (known ? [known.scope, ...names] : names).reduce(commonScope),
+      scope: commonScope(known?.scope ?? scope, scope),
     };
     if (known === undefined) this.#rows.splice(at + 1, 0, row);
     else this.#rows[at] = row;

@@ -30,6 +30,8 @@ export interface Feed {
 /** A browser opens six connections to a server, and each watch takes one. */
 export const rangesMax = 3;
 const drawMs = 200;
+/** The search begins with the oldest rows, and drawing them delays the newest ones. */
+const drawMsInSearch = 1_500;
 const retryMs = 2_000;
 
 const noFeed: Feed = { rows: [], isCut: false, from: 1, canGoBack: false, isComplete: true };
@@ -113,7 +115,7 @@ async function follow(
       const reached = Number(line.revision);
       if (reached <= until) rows.add(line);
       if (reached >= known && behind.delete(range)) draw();
-      else timer ??= setTimeout(draw, drawMs);
+      else timer ??= setTimeout(draw, behind.size > 0 ? drawMsInSearch : drawMs);
       if (reached >= until) return;
     }
   };
