@@ -369,6 +369,24 @@ t.test(
   },
 );
 
+t.test('a comparison of more values than it may read is refused', options, async (t) => {
+  const lab = await smallServer(t);
+  const client = lab.client({ timeoutMs: 20_000 });
+  const value = randomBytes(MiB);
+  for (let at = 1_000; at < 1_640; at += 1) await client.put(`${at}`, value);
+  const compare = (keys: number): Promise<string> => {
+    const range = { key: btoa('1000'), range_end: btoa(`${1_000 + keys}`) };
+    const equals = { ...range, target: 'VALUE', result: 'EQUAL', value: value.toString('base64') };
+    return post(lab.named('s1').grpc, '/v3/kv/txn', { compare: [equals] });
+  };
+  t.equal(await compare(63), '');
+  for (const keys of [257, 640]) {
+    t.match(await compare(keys), /too large/, `${keys} MiB`);
+    t.ok(performance.now() - sentAt < 5_000, 'within 5 s');
+  }
+  await t.resolves(client.put('after', ''));
+});
+
 t.test('six clients list 40 MB at the same time', options, async (t) => {
   const lab = await smallServer(t);
   const client = lab.client({ timeoutMs: 20_000 });
