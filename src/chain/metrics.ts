@@ -140,6 +140,10 @@ const ofNode: MetricTable<Partial<NodeHandle>> = {
     'Reads that loaded their value from the disk, since the last start or eviction.',
     (n) => n.versions?.misses ?? 0,
   ],
+  reads_waited_total: [
+    'Reads that have waited for another node, since the last start or eviction.',
+    (n) => n.readsWaited ?? 0,
+  ],
   watches: ['Watches of clients and proxies.', (n) => n.watches?.count ?? 0],
   watches_behind: [
     'Watches that are behind: they began in the past, or their clients read slowly.',

@@ -18,6 +18,7 @@ import type {
 } from '../gen/keychaindb/v1/kv.js';
 import type { Author } from '../gen/keychaindb/v1/log.js';
 import { Loop } from '../log/loop/loop.js';
+import type { NearResult } from '../rpc/operations.js';
 import type { Acceptor, Channel, ChannelHandler } from '../rpc/streams/channel.js';
 import type { Queue } from '../telemetry/metrics.js';
 import { ClusterClock } from './cluster-clock.js';
@@ -237,15 +238,15 @@ export class NodeHandle {
     return this.#serving.execute(operation, sender);
   }
 
-  /** Answers a valid read in this turn, for the proxy of this process. Undefined: the read must be sent to this node as any other. */
-  readNow(operation: Operation): OperationResult | undefined {
+  /** Answers a valid read in this turn, for the proxy of this process. */
+  readNow(operation: Operation, newest?: number): NearResult {
     const { lastTick } = this.state;
     const reading = this.#context.clusterClock.read();
     // After a suspension the core must first hear of it (R4).
     if (!this.#loop.isIdle || (lastTick && haveParted(lastTick, reading))) return undefined;
-    let result: OperationResult | undefined;
+    let result: NearResult;
     this.#loop.guarded(() => {
-      result = this.#serving.answerNow(operation, reading.now);
+      result = this.#serving.answerNow(operation, reading.now, newest);
     });
     return result;
   }
@@ -314,6 +315,10 @@ export class NodeHandle {
   get queues(): readonly Queue[] {
     const { reads, writes, watches } = this.#serving;
     return queuesOf(this.state, { reads, writes, links: this.links, watches });
+  }
+
+  get readsWaited(): number {
+    return this.state.counters.readsWaited + this.#serving.reads.waited;
   }
 
   /** For the simulator and tests. */

@@ -14,6 +14,7 @@ import type { OperationLimits } from '../model/operations/limits.js';
 import { whyNotCertified } from '../model/operations/login.js';
 import { validateOperation, verbOf } from '../model/operations/lookup.js';
 import { nodePolicy, OperationStream } from '../rpc/operation-stream.js';
+import type { NearResult } from '../rpc/operations.js';
 import type { Channel, ChannelHandler } from '../rpc/streams/channel.js';
 import type { NodeContext, SharedOptions } from './context.js';
 import { FullestQuota } from './fullest-quota.js';
@@ -83,10 +84,10 @@ export class Serving {
     return new Promise((resolve) => this.#execute([operation], resolve, {}, () => sender));
   }
 
-  /** Answers a valid read without the core. Undefined: the read must take the whole path. */
-  answerNow(operation: Operation, now: number): OperationResult | undefined {
-    const answer = this.reads.answerNow(operation, now);
-    if (answer === undefined) return undefined;
+  /** Answers a valid read without the core, as `Reads.answerNow` does. */
+  answerNow(operation: Operation, now: number, newest?: number): NearResult {
+    const answer = this.reads.answerNow(operation, now, newest);
+    if (answer === undefined || answer === 'dirty') return answer;
     const { clock, telemetry } = this.#context;
     const reason = answer instanceof KeychainError ? answer.reason : '';
     const ms = clock.monotonic() - now;

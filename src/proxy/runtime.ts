@@ -35,7 +35,7 @@ import {
 import { isReadOnly } from '../model/operations/txn.js';
 import { isShort } from '../model/view.js';
 import { callerWaits, senderAt } from '../rpc/call.js';
-import type { Edge } from '../rpc/operations.js';
+import type { Edge, NearResult } from '../rpc/operations.js';
 import type { Dialer } from '../rpc/streams/channel.js';
 import { Keepalive } from '../rpc/streams/keepalive.js';
 import { errorResult } from '../rpc/streams/operation-error.js';
@@ -59,6 +59,7 @@ import {
   type ProxyInput,
   type ProxyState,
 } from './routing/state.js';
+import { SharedWaits } from './shared-waits.js';
 import { type Asking, type Caller, type ProxyTelemetry, ProxyTracing } from './tracing.js';
 
 export interface ProxyOptions {
@@ -72,8 +73,8 @@ export interface ProxyOptions {
   readonly relays?: Dialer<RelayRequest, SessionResponse>;
   /** The node in the same process. */
   readonly near?: NodePlace;
-  /** Asks that node by a call. Undefined: it can't answer in this turn. */
-  readonly readNear?: ((operation: Operation) => OperationResult | undefined) | undefined;
+  /** Asks that node by a call. @param newest the revision that it has named in a strong read which began after this one */
+  readonly readNear?: ((operation: Operation, newest?: number) => NearResult) | undefined;
   /** Does that node serve, or is it a spare that is current? */
   readonly nearReady$?: Observable<boolean> | undefined;
   /** Its watermark; undefined while it does not serve (R15). */
@@ -151,6 +152,7 @@ class RunningProxy implements ProxyHandle {
   readonly #recent = new RecentAnswers();
   readonly logins: Logins;
   readonly queue: FairQueue;
+  readonly #waits: SharedWaits;
   readonly #loop: Loop<ProxyInput, ProxyEvent, ProxyEffect>;
   #nextToken = 1;
   #cancelTick: Cancel | undefined;
@@ -173,6 +175,12 @@ class RunningProxy implements ProxyHandle {
       route: (operation, edge, resend, client) => this.#route(operation, edge, resend, client),
     });
     this.queue = new FairQueue({ clock, usage: options.usage, isStalled: () => this.isStalled });
+    this.#waits = new SharedWaits({
+      clock,
+      near: options.near?.id ?? '',
+      send: (asked, edge) => this.logins.execute(asked, edge),
+      readAfter: (asked, edge, beganAt, newest) => this.#readNear(asked, edge, beganAt, newest),
+    });
     this.#keepalive = new Keepalive({ clock, everyMs, silenceMs });
     this.#dialer = this.#keepalive.dialer(nodes, pings.session);
     this.state = initialState(options.random.bytes(16), options.near);
@@ -246,7 +254,7 @@ class RunningProxy implements ProxyHandle {
     const result = this.executeNow(given, edge);
     if (result !== undefined) return Promise.resolve(result);
     const run = (asked: Operation): Promise<OperationResult> =>
-      this.logins.execute(withoutBadTrace(asked), edge);
+      this.#run(withoutBadTrace(asked), edge);
     const queued = (asked: Operation): Promise<OperationResult> =>
       typeof edge === 'string'
         ? run(asked)
@@ -258,23 +266,40 @@ class RunningProxy implements ProxyHandle {
   }
 
   executeNow(given: Operation, edge: Edge = 'grpc'): OperationResult | undefined {
-    const { operation } = given;
-    if (this.#options.readNear === undefined || this.#closing !== undefined) return undefined;
-    if (!isKeyRead(operation) || !goesNear(this.state, operation)) return undefined;
     const asked = withoutBadTrace(given);
-    // The spans of a recorded read are made on its way through the cores.
-    if (this.#tracing?.wouldRecord(asked) === true) return undefined;
-    if (validateOperation(asked, this.#options.limits) !== undefined) return undefined;
-    if (typeof edge === 'string') return this.#readNear(asked, edge, this.#clock.monotonic());
-    return this.queue.executeNow(edge.connection.account, (now) =>
-      this.#readNear(asked, edge, now),
-    );
+    if (!this.#mayReadNear(asked)) return undefined;
+    const read = (now: number): OperationResult | undefined => {
+      const result = this.#readNear(asked, edge, now);
+      return result === 'dirty' ? undefined : result;
+    };
+    if (typeof edge === 'string') return read(this.#clock.monotonic());
+    return this.queue.executeNow(edge.connection.account, read);
   }
 
-  #readNear(asked: Operation, edge: Edge, beganAt: number): OperationResult | undefined {
+  /** An operation has its turn. A read that has waited for it may be clean by now. */
+  #run(asked: Operation, edge: Edge): Promise<OperationResult> {
+    const result = this.#mayReadNear(asked)
+      ? this.#readNear(asked, edge, this.#clock.monotonic())
+      : undefined;
+    if (typeof result === 'object') return Promise.resolve(result);
+    // The queue does not bound the operations of a stalled chain: the router does.
+    if (result === 'dirty' && !this.isStalled) return this.#waits.add(asked, edge);
+    return this.logins.execute(asked, edge);
+  }
+
+  #mayReadNear(asked: Operation): boolean {
+    const { operation } = asked;
+    if (this.#options.readNear === undefined || this.#closing !== undefined) return false;
+    if (!isKeyRead(operation) || !goesNear(this.state, operation)) return false;
+    // The spans of a recorded read are made on its way through the cores.
+    if (this.#tracing?.wouldRecord(asked) === true) return false;
+    return validateOperation(asked, this.#options.limits) === undefined;
+  }
+
+  #readNear(asked: Operation, edge: Edge, beganAt: number, newest?: number): NearResult {
     const sent = this.logins.withToken(asked);
-    const result = this.#options.readNear?.(sent);
-    if (result === undefined) return undefined;
+    const result = this.#options.readNear?.(sent, newest);
+    if (typeof result !== 'object') return result;
     const operation = this.#tracing?.begin(sent) ?? sent;
     this.#report(
       { operation, edge, beganAt, parent: sent.trace, request: undefined, attempts: 1 },

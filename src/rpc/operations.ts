@@ -30,6 +30,12 @@ import { fromOperationError } from './streams/operation-error.js';
 /** Where an operation came in: the call of a client, or only an interface if the process itself asks. */
 export type Edge = Call | 'grpc' | 'http' | 'session';
 
+/**
+ * What the node in this process says to a read that is to end in this turn. Without a result the read must be sent to it as any other.
+ * `dirty`: the value is at hand, but the node must first learn the newest revision.
+ */
+export type NearResult = OperationResult | 'dirty' | undefined;
+
 /** Runs our operations: a proxy, or a node. */
 export interface Executor {
   /** May reject, and throw, with KeychainError. */

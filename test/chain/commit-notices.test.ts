@@ -56,17 +56,14 @@ t.test('the head shows no leases from before a write that the tail has committed
   const c = chainOf('a b c');
   c.hold = tellsHead;
   c.write('a', grant);
-  const list = c.askLease('a', undefined);
-  t.equal(c.leaseOf(list), 'waits');
-  c.release();
-  t.match(c.leases.get(list), [{ id: '7' }], 'at the commit, without a tick');
-  c.hold = tellsHead;
+  t.match(c.leases.get(c.askLease('a', undefined)), [{ id: '7' }], 'it asks the tail');
+  c.hold = (p) => tellsHead(p) || p.text === 'watermarkAnswer';
   c.write('a', leasedPut);
   const [lease, keepalive] = [c.askLease('a', '7'), c.askLease('a', '7', true)];
   c.pass(2_000);
   t.same([c.leaseOf(lease), c.leaseOf(keepalive)], ['waits', 'waits']);
   c.release();
-  t.match(c.leases.get(lease), [{ keyCount: 1 }]);
+  t.match(c.leases.get(lease), [{ keyCount: 1 }], 'at the commit, without a tick');
   t.equal(c.leaseOf(keepalive), 'lasts', 'the lease has not run out meanwhile');
 });
 

@@ -60,7 +60,7 @@ t.test('R14: a read that came after the query left is not answered by it', async
   t.equal(c.readOf(late), 'waits', 'the first answer is too old for it');
   c.run();
   t.equal(c.readOf(late), 'v2');
-  t.equal(c.writeOf(w), 'waits');
+  t.equal(c.writeOf(w), 'committed 3', 'the second answer counts as a commit notice');
 });
 
 t.test('R14: a tail whose read lease has ended answers no query', async (t) => {

@@ -65,6 +65,23 @@ t.test('a node asks nobody while no entry on its way changes the data', async (t
   t.equal(c.node('a').state.counters.queriesSent, 0);
 });
 
+t.test('R11: a node asks nobody about an entry that it has not synced', async (t) => {
+  const c = chainOf('a b c');
+  c.put('a', 'x', '1');
+  c.slowDisks.add('b');
+  c.hold = (p) => tellsCommit(p) || p.text === 'watermarkAnswer';
+  c.put('a', 'x', '2');
+  t.equal(told(c, c.newest('b', 'x')), '1 at 2');
+  t.has(c.node('b').state.counters, { queriesSent: 0, readsWaited: 0 });
+  c.sync('b');
+  c.run();
+  const asked = c.newest('b', 'x');
+  t.equal(told(c, asked), 'waits');
+  t.has(c.node('b').state.counters, { queriesSent: 1, readsWaited: 1 });
+  c.release();
+  t.equal(told(c, asked), '2 at 3');
+});
+
 t.test('after a reorder no node goes back to an earlier revision', async (t) => {
   const c = chainOf('a b');
   c.put('a', 'x', '1');

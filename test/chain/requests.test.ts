@@ -58,7 +58,7 @@ async function requestsOfB(
       if (writes.length > 0) given.push({ ...input, writes });
     } else given.push(input);
     for (const read of input.type === 'ReadsReceived' ? input.reads : []) {
-      reads.show({ type: 'showRead', read, revision: 1, through: 0, askedTail: false });
+      reads.show({ type: 'showRead', read, revision: 1, askedTail: false });
     }
   };
   const tickets = new Tickets(() => state.ledger, systemClock, 1);

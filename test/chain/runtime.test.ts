@@ -16,13 +16,13 @@ import type {
 import type {
   GetRequest,
   Operation,
-  OperationResult,
   SessionRequest,
   SessionResponse,
 } from '../../src/gen/keychaindb/v1/kv.js';
 import { openLog } from '../../src/log/open-log.js';
 import { cheapBytesMax } from '../../src/model/operations/limits.js';
 import { askedOf } from '../../src/model/operations/lookup.js';
+import type { NearResult } from '../../src/rpc/operations.js';
 import { contextOf } from '../../src/rpc/streams/trace-context.js';
 import type { Span } from '../../src/telemetry/span.js';
 import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
@@ -354,8 +354,8 @@ async function loneB(options: Partial<NodeOptions> = {}) {
   return { ...b, now: (operation = get) => wordNow(b.node.readNow(operation)) };
 }
 
-function wordNow(result: OperationResult | undefined): string {
-  return result === undefined ? 'later' : wordOf(result);
+function wordNow(result: NearResult): string {
+  return typeof result === 'object' ? wordOf(result) : (result ?? 'later');
 }
 
 const getWith = (fields: Partial<GetRequest>): Operation => ({
@@ -384,13 +384,20 @@ t.test('R4, R14, R21: a read that must wait is not answered at once', async (t) 
   for (const value of 'ab') void node.execute(putOf('k', value, 60_000));
   for (let turn = 0; turn < 5; turn += 1) await settled();
   const other = getOf('other', '', 60_000);
-  t.same([get, newest, other].map(now), ['later', 'later', 'KEY_NOT_FOUND']);
+  t.same([get, newest, other].map(now), ['later', 'dirty', 'KEY_NOT_FOUND']);
+  t.equal(wordNow(node.readNow(newest, 1)), 'getRevision 1', 'another read has waited for it');
+  t.equal(wordNow(node.readNow(newest, 2)), 'later', 'this node has lost that revision');
+  t.equal(node.readsWaited, 1);
   t.equal(now(getWith({ local: true })), 'KEY_NOT_FOUND');
   clock.awayMs = 10_000;
   t.equal(now(other), 'later', 'the machine was suspended');
   clock.awayMs = 0;
   clock.lateMs = timing.readLeaseMs;
-  t.equal(now(other), 'later', 'the read lease has expired since the last tick');
+  t.same(
+    [other, newest].map(now),
+    ['later', 'later'],
+    'the read lease has expired since the last tick',
+  );
   await node.close();
 });
 

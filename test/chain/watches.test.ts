@@ -300,6 +300,7 @@ t.test('R21: a watch that is asked tells the newest revision, after every change
   await client.ask();
   t.same(client.answers(), [1], 'a tail may have committed what this node only has in its log');
   node.write('a', '3');
+  await node.sync();
   await client.ask();
   commitThrough(node.state.ledger, { generation: 1, index: 2 });
   await node.sync();
@@ -319,6 +320,7 @@ t.test('progress of an entry that is cut is not waited for', async (t) => {
   const client = streamAt(node);
   await client.start({});
   node.write('a', 'lost');
+  await node.sync();
   await client.ask();
   t.same(client.answers(), []);
   node.cut();

@@ -14,7 +14,7 @@ import type { Definition } from '../../rpc/method.js';
 import { type EtcdCall, type Translation, translation } from './call.js';
 import { EtcdError, etcdError } from './errors.js';
 import { type AskedKeys, isEmptyRange, rangeOf } from './keys.js';
-import { type ReadOptions, serializable } from './revision.js';
+import { type ReadOptions, strongOrOld } from './revision.js';
 
 export const authTranslations: readonly Translation[] = [
   translation(AuthService.authenticate, authenticate),
@@ -168,7 +168,7 @@ const identifyMs = 500;
 function callerOf(call: EtcdCall): Promise<GetAuthResponse | undefined> {
   const ask = ({ local = false, withinMs = identifyMs }: ReadOptions) =>
     call.run('getAuth', { local, summary: true }, withinMs);
-  return serializable(call, ask, identifyMs).catch((thrown: unknown) => {
+  return strongOrOld(call, ask, identifyMs).catch((thrown: unknown) => {
     if (!isUnanswered(thrown)) throw thrown;
     return undefined;
   });

@@ -51,6 +51,8 @@ export interface EtcdContext {
   readonly clock: Clock;
   readonly view: () => View | undefined;
   readonly sorts: SortMemory;
+  /** The highest revision in a header of this process so far. */
+  readonly named: { revision: number };
 }
 
 /** The ids of clusters as numbers. */
@@ -95,6 +97,11 @@ export class EtcdCall {
   /** The chain is unlikely to answer, so a call that can do without it waits only briefly. */
   get isStalled(): boolean {
     return this.#context.handler.isStalled === true;
+  }
+
+  /** The highest revision that this process has told any client; 0: none yet. */
+  get highestNamed(): number {
+    return this.#context.named.revision;
   }
 
   /** Milliseconds until the client's deadline; undefined: it names none. */
@@ -162,6 +169,8 @@ export class EtcdCall {
 
   /** The header of an answer. @param revision of the data */
   header(revision: number): ResponseHeader {
+    const { named } = this.#context;
+    if (revision > named.revision) named.revision = revision;
     const view = this.#context.view();
     const bytes = view?.clusterId ?? noBytes;
     let clusterId = bytes === noBytes ? '0' : clusterNumbers.get(bytes);

@@ -21,7 +21,7 @@ import {
 import { EtcdError, etcdError } from './errors.js';
 import { alarm, hashKeys, spaceOfHead } from './maintenance.js';
 import { changeMs, type MemberOptions, memberTranslations, waitMs } from './members.js';
-import { chainAnswers, newestRevision, newestState, serializable } from './revision.js';
+import { chainAnswers, newestRevision, newestState, strongOrOld } from './revision.js';
 import { type Describe, readingSpares } from './servers.js';
 
 /* The calls that describe the cluster and the asked server. Only MoveLeader and the changes of members need the chain or a coordinator. */
@@ -76,7 +76,7 @@ async function ownState(call: EtcdCall, { node, describe }: ClusterOptions): Pro
     const described = await answer;
     if (described !== undefined) return described;
   }
-  const { revision, served } = await serializable(call, (how) => newestState(call, how), waitMs);
+  const { revision, served } = await strongOrOld(call, (how) => newestState(call, how), waitMs);
   const watermark = served?.watermark ?? 0;
   const unknown = { historyFrom: 0, hasReadLease: false, storeBytes: 0, liveBytes: 0 };
   return { ...unknown, revision, watermark, index: watermark };

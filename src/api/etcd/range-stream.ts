@@ -19,7 +19,7 @@ import { EtcdError, failStream } from './errors.js';
 import { isOneKey } from './keys.js';
 import { smallRange } from './range.js';
 import { checkRange, hasFilters, hasMore, Pages, planOf } from './range-plan.js';
-import { newestRevision, type ReadOptions, serializable } from './revision.js';
+import { headerOf, newestRevision, type ReadOptions, serializable } from './revision.js';
 import { encodedKeys } from './selection.js';
 
 /** Keys in the first part: the client can begin early. */
@@ -45,19 +45,21 @@ export async function* rangeStream(
   request: RangeRequest,
 ): AsyncGenerator<RangePart, void> {
   checkStream(request);
-  // The parts that have left cannot be taken back, so a local read is chosen before the first one.
-  const choose = (how: ReadOptions) => newestRevision(call, how).then(() => how.local === true);
-  const how = { local: request.serializable && (await serializable(call, choose)) };
+  // The parts that have left cannot be taken back, so the way to read is chosen with the first one.
+  const begin = <Result>(read: (how: ReadOptions) => Promise<Result>): Promise<Result> =>
+    request.serializable ? serializable(call, read, request.revision) : read({});
   if (request.countOnly || isOneKey(request)) {
-    yield { rangeResponse: await smallRange(call, request, how) };
+    yield { rangeResponse: await begin((how) => smallRange(call, request, how)) };
     return;
   }
-  const newest = request.revision > 0 ? await newestRevision(call, how) : 0;
-  const pages = new Pages(call, request, how);
   const plan = { ...planOf(request), isEncoded: true };
-  let page = await pages.next(plan, firstMax);
+  let { pages, page, header } = await begin(async (how) => {
+    const newest = request.revision > 0 ? await newestRevision(call, how) : 0;
+    const pages = new Pages(call, request, how);
+    const page = await pages.next(plan, firstMax);
+    return { pages, page, header: headerOf(call, Math.max(newest, page.revision), how) };
+  });
   const { count } = page;
-  const header = call.header(Math.max(newest, page.revision));
   for (; !pages.isDone; page = await pages.next(plan)) {
     yield { rangeResponse: noKeys, kvs: encodedKeys(page) };
   }

@@ -2,6 +2,7 @@ import { noBytes } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { uint32Max } from '../../base/limits.js';
 import { encoded } from '../../base/message-writer.js';
+import type { ResponseHeader } from '../../gen/etcdserverpb/header.js';
 import {
   RangeRequest,
   RangeResponse,
@@ -25,6 +26,8 @@ import {
   type FoundKey,
   findKey,
   findKeyNow,
+  headerOf,
+  mayBeLocal,
   newestRevision,
   type ReadOptions,
   serializable,
@@ -46,15 +49,17 @@ export function range(
 ): Promise<RangeResponse | readonly Piece[]> {
   checkRange(request);
   if (!request.serializable) return answer(call, request, {});
-  return serializable(call, (how) => answer(call, request, how));
+  return serializable(call, (how) => answer(call, request, how), request.revision);
 }
 
-/** The answer for one key, if the node of this process has it at hand. A strong answer serves a serializable read, too. */
+/** The answer for one key, if the node of this process has it at hand. */
 export function rangeNow(call: EtcdCall, request: RangeRequest): RangeResponse | undefined {
   if (!isOneKey(request)) return undefined;
   checkRange(request);
-  const found = findKeyNow(call, request.key, request.revision);
-  return found && responseWith(call, request, found);
+  const local = request.serializable && request.revision <= 0 && mayBeLocal(call);
+  const found = findKeyNow(call, request.key, request.revision, local);
+  if (found === undefined || (local && found.revision < call.highestNamed)) return undefined;
+  return responseWith(call.header(found.revision), request, found);
 }
 
 function answer(
@@ -65,7 +70,8 @@ function answer(
   if (isOneKey(request) || request.countOnly) return smallRange(call, request, how);
   return withNewest(call, request, how, listOf(call, request, how)).then((list) => {
     const { revision, more, count, kvs } = list;
-    return [encoded(RangeResponse, { header: call.header(revision), kvs: [], more, count }), kvs];
+    const header = headerOf(call, revision, how);
+    return [encoded(RangeResponse, { header, kvs: [], more, count }), kvs];
   });
 }
 
@@ -78,20 +84,19 @@ export async function smallRange(
   if (!isOneKey(request)) {
     const page = new Pages(call, request, how).next(planOf(request));
     const { revision, count } = await withNewest(call, request, how, page);
-    return { header: call.header(revision), kvs: [], more: false, count };
+    return { header: headerOf(call, revision, how), kvs: [], more: false, count };
   }
   const finding = findKey(call, request.key, request.revision, how);
   const found = await (how.local ? withNewest(call, request, how, finding) : finding);
-  return responseWith(call, request, found);
+  return responseWith(headerOf(call, found.revision, how), request, found);
 }
 
 function responseWith(
-  call: EtcdCall,
+  header: ResponseHeader,
   request: RangeRequest,
-  { object, revision }: FoundKey,
+  { object }: FoundKey,
 ): RangeResponse {
   const { key } = request;
-  const header = call.header(revision);
   if (object === undefined) return { header, kvs: [], more: false, count: 0 };
   if (request.countOnly || !passes(request, object))
     return { header, kvs: [], more: false, count: 1 };

@@ -1,4 +1,5 @@
 import { isUnanswered, KeychainError } from '../../base/errors.js';
+import type { ResponseHeader } from '../../gen/etcdserverpb/header.js';
 import type { GetRequest, GetResponse, GetRevisionResponse } from '../../gen/keychaindb/v1/kv.js';
 import { failureOf } from '../../rpc/operations.js';
 import type { EtcdCall } from './call.js';
@@ -15,6 +16,8 @@ export interface ReadOptions {
   readonly withinMs?: number;
   /** Any node answers from the state that it has. */
   readonly local?: boolean;
+  /** Of a local read: an older state is no answer. */
+  readonly revisionMin?: number;
   /** A transaction has found the revision in history: a later compaction does not count while a node has the state. */
   readonly isHeld?: boolean;
 }
@@ -22,15 +25,47 @@ export interface ReadOptions {
 /** Milliseconds that a stalled chain gets to show that it answers after all. */
 export const stalledWaitMs = 100;
 
+/** Milliseconds after which a read that may be old does without the chain. */
+const chainWaitMs = 1_000;
+
 /**
- * A serializable read may be old. Ours are still new if the chain answers: the states of two nodes may differ, and a client of etcd
- * never sees an older state after a newer one at the same address.
- * @param strongMs after this time the read takes any state that a node has
+ * A serializable read takes the committed state of the nearest node. But the states of two nodes may differ, and a client of etcd never
+ * sees an older state after a newer one at the same address. So the state must have every revision that this process has named.
+ * @param read makes its header with `headerOf`
+ * @param revision that the request names
  */
 export async function serializable<Result>(
+  call: EtcdCall,
+  read: (how: ReadOptions) => Promise<Result>,
+  revision = 0,
+): Promise<Result> {
+  const revisionMin = call.highestNamed;
+  try {
+    if (mayBeLocal(call) && revision <= revisionMin)
+      return await read({ local: true, revisionMin, withinMs: chainWaitMs });
+  } catch (thrown) {
+    // The node may lack a revision, or the newest change of rights.
+    if (!(thrown instanceof KeychainError)) throw thrown;
+  }
+  return strongOrOld(call, read);
+}
+
+/** A process does not know what it has named before a restart. And the node beside a stalled chain may be far behind. */
+export function mayBeLocal({ highestNamed, isStalled }: EtcdCall): boolean {
+  return highestNamed > 0 && !isStalled;
+}
+
+/** The header of an answer from the state at this revision. Throws if the state is too old for the read. */
+export function headerOf(call: EtcdCall, revision: number, how: ReadOptions): ResponseHeader {
+  if (revision >= (how.revisionMin ?? 0)) return call.header(revision);
+  throw new KeychainError('NOT_SERVING', `the node has only the revisions up to ${revision}`);
+}
+
+/** A strong read if the chain answers within `strongMs`. Otherwise the read takes any state that a node has. */
+export async function strongOrOld<Result>(
   { isStalled }: EtcdCall,
   read: (how: ReadOptions) => Promise<Result>,
-  strongMs = 1_000,
+  strongMs = chainWaitMs,
 ): Promise<Result> {
   try {
     return await read({ withinMs: isStalled ? stalledWaitMs : strongMs });
@@ -54,13 +89,14 @@ export async function findKey(
   }
 }
 
-/** The same for a strong read that can end in this turn. Undefined: it can't. */
+/** The same for a read that can end in this turn. Undefined: it can't. */
 export function findKeyNow(
   call: EtcdCall,
   key: Uint8Array,
   revision: number,
+  local = false,
 ): FoundKey | undefined {
-  const result = call.runNow('get', getOf(key, revision, false));
+  const result = call.runNow('get', getOf(key, revision, local));
   if (result === undefined) return undefined;
   return result.$case === 'get' ? present(result.value) : absent(failureOf(result));
 }

@@ -28,7 +28,7 @@ import { reasonOf } from './errors.js';
 import { type AskedKeys, isOneKey, ownLease, rangeOf } from './keys.js';
 import { deferredRead, entriesIn, pastReadOperation, readOperation } from './range.js';
 import { planOf, shown } from './range-plan.js';
-import { type ReadOptions, serializable } from './revision.js';
+import { headerOf, type ReadOptions, serializable, strongOrOld } from './revision.js';
 import type { List } from './selection.js';
 import { checkTxn } from './txn-check.js';
 import {
@@ -47,10 +47,12 @@ import {
 
 export function txn(call: EtcdCall, request: TxnRequest): Promise<TxnResponse | readonly Piece[]> {
   checkTxn(request, call.limits.txnOperationsMax);
-  if (!request.success.every(isSerializable) || !request.failure.every(isSerializable)) {
+  const { success, failure } = request;
+  if (!success.every(isSerializable) || !failure.every(isSerializable))
     return answer(call, request, {});
-  }
-  return serializable(call, (how) => answer(call, request, how));
+  // etcd takes a transaction that only compares for serializable, although its client has not asked for that.
+  const read = success.length + failure.length === 0 ? strongOrOld : serializable;
+  return read(call, (how) => answer(call, request, how));
 }
 
 export function txnOnlyReads({ success, failure }: TxnRequest): boolean {
@@ -74,7 +76,7 @@ async function answer(
   const { succeeded, revision, results } = await run(call, transactionOf(request), how);
   const answers = new Answers(revision);
   const responses = answers.responses(succeeded ? request.success : request.failure, results);
-  const response = { header: call.header(revision), succeeded, responses };
+  const response = { header: headerOf(call, revision, how), succeeded, responses };
   const { deferred, isApplied } = answers;
   if (deferred.length === 0) return response;
   const lists = new Map<ResponseOp, List>();
@@ -164,11 +166,11 @@ class Answers {
   /** An operation has changed a key. */
   isApplied = false;
   /** The answers before the first change share one header, and so do those from it on. */
-  #header: ReturnType<typeof headerOf>;
+  #header: ReturnType<typeof innerHeader>;
 
   /** @param revision of the data after the transaction */
   constructor(revision: number) {
-    this.#header = headerOf(revision);
+    this.#header = innerHeader(revision);
   }
 
   responses(branch: readonly RequestOp[], results: readonly TxnResult[]): readonly ResponseOp[] {
@@ -200,7 +202,7 @@ class Answers {
       case 'requestTxn': {
         const succeeded = result?.txn?.succeeded === true;
         const responses = this.responses(request.value[succeeded ? 'success' : 'failure'], results);
-        const value = { header: headerOf(0), succeeded, responses };
+        const value = { header: innerHeader(0), succeeded, responses };
         return { response: { $case: 'responseTxn', value } };
       }
       case undefined:
@@ -224,14 +226,14 @@ class Answers {
     if (this.isApplied) return this.#header;
     const before = this.#header;
     this.isApplied = true;
-    this.#header = headerOf(before.revision);
+    this.#header = innerHeader(before.revision);
     before.revision -= 1;
     return this.#header;
   }
 }
 
 /** Headers within the answer of a transaction tell the revision alone. */
-function headerOf(revision: number): ResponseHeader & { revision: number } {
+function innerHeader(revision: number): ResponseHeader & { revision: number } {
   return { clusterId: '0', memberId: '0', revision, raftTerm: 0 };
 }
 

@@ -160,6 +160,7 @@ function onPeerMessage(
       const { nonce, watermark = origin } = value;
       read.onWatermarkAnswer(turn, { from, epoch, nonce }, watermark.index, now);
       answerLeases(turn, now);
+      onCommitNotice(turn, { from, epoch }, watermark, now);
       return;
     }
     case 'committed':

@@ -118,11 +118,8 @@ export type ChainEffect = Kinds<{
     evaluated: Evaluated | undefined;
     staged?: LogPosition;
   };
-  /**
-   * Answer a read from the state at this revision. For a read of one key that may be above the watermark: `stagedAt` then has its
-   * version at the entry `through`, if that version is not in the store yet.
-   */
-  showRead: { read: ReadRequest; revision: number; through: number; askedTail: boolean };
+  /** Answer a read from the state at this revision, which this node has committed. */
+  showRead: { read: ReadRequest; revision: number; askedTail: boolean };
   showLeases: {
     request: LeaseRequest;
     leases: readonly LeaseStatus[];

@@ -96,7 +96,7 @@ export function startState(
     nextNonce: 1,
     comparison: emptyComparison(pace, now, remembered.findings?.isCopy),
     findings: findingsFrom(remembered.findings),
-    counters: { queriesAnswered: 0, queriesSent: 0, leasesExpired: 0 },
+    counters: { queriesAnswered: 0, queriesSent: 0, readsWaited: 0, leasesExpired: 0 },
     readLeasesDroppedAt: Number.NEGATIVE_INFINITY,
     lastTick: undefined,
     lastPromiseRound: Number.NEGATIVE_INFINITY,

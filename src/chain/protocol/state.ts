@@ -293,6 +293,7 @@ export interface Credits {
 export interface Counters {
   queriesAnswered: number;
   queriesSent: number;
+  readsWaited: number;
   /** Leases that this node has ended as head. */
   leasesExpired: number;
 }

@@ -10,13 +10,12 @@ import { isForHead, isLocalRead, needsOf, operationOf } from '../../model/operat
 import type { Answer, AskedRead, KeyRead, StateRead } from '../../model/operations/operation.js';
 import { keyReadVerbs } from '../../model/operations/standby.js';
 import type { StateView } from '../../model/operations/state-read.js';
-import { objectOf } from '../ledger/fold.js';
 import { hasDoubts, partOfBackup } from '../protocol/divergence/doubts.js';
 import type { Effect } from '../protocol/inputs.js';
 import { parkedReadsMax } from '../protocol/limits.js';
 import type { LeaseRequest, ReadRequest, Token } from '../protocol/messages.js';
-import { oldestReadable, revisionNow, stagedAt } from '../protocol/reads/read.js';
-import { isConfirmed, nextTicket } from '../protocol/reads/replica-reads.js';
+import { oldestReadable, revisionNow } from '../protocol/reads/read.js';
+import { isConfirmed, isUpToDate, nextTicket } from '../protocol/reads/replica-reads.js';
 import { originOfRevision, revisionAtTime } from '../store/entry-of-revision.js';
 import { DecisionState, StoredState } from '../store/stored-state.js';
 import { replaced } from '../store/version-store.js';
@@ -40,6 +39,8 @@ export class Reads {
   heldCount = 0;
   /** Reads that `answerNow` has answered. */
   answeredNow = 0;
+  /** Reads that have waited outside of the core: for the ticket of a replica, or together with another read. */
+  waited = 0;
   readonly #parts: RequestParts;
   readonly #pending: PendingRequests;
   /** Strong reads at a replica, by rising ticket (R33). Their tokens are looked at only afterwards: the replica may not have the user yet. */
@@ -55,26 +56,45 @@ export class Reads {
 
   /**
    * Answers a valid read of one key without a step of the core, if nothing has to be waited for: the read is clean, and its value is
-   * small and in memory. Undefined: `take` must have the read, also to refuse it.
+   * small and in memory. Otherwise `take` must have the read, also to refuse it.
    * @param now read after the request was taken in (R4)
+   * @param newest this node has named that revision in a strong read which began after this one had arrived (R21)
+   * @returns `dirty` if only the newest revision is missing
    */
-  answerNow(request: Operation, now: number): Answer | KeychainError | undefined {
+  answerNow(
+    request: Operation,
+    now: number,
+    newest?: number,
+  ): Answer | KeychainError | 'dirty' | undefined {
     const { state, versions } = this.#parts;
+    const { committedRevision } = state.ledger;
     const asked = request.operation as AskedRead;
     const plan = operationOf(asked).plan(asked.value);
-    if (plan.type !== 'key' || hasDoubts(state)) return undefined;
+    if (plan.type !== 'key' || hasDoubts(state) || committedRevision < (newest ?? 0))
+      return undefined;
     const claim = this.#claimOf(asked, request.token);
     const read = plannedRead(asked, plan, { token: 0, deadline: now, claim, ticket: undefined });
-    const revision = revisionNow(state, read, now);
-    if (revision === undefined || this.#whyUnreadable(read, revision) !== undefined)
-      return undefined;
-    const stored = versions.index.find(read.key ?? toMapKey(plan.key), revision);
+    const revision = revisionNow(
+      state,
+      newest === undefined ? read : { ...read, isLocal: true },
+      now,
+    );
+    const at = revision ?? committedRevision;
+    if (this.#whyUnreadable(read, at) !== undefined) return undefined;
+    const stored = versions.index.find(read.key ?? toMapKey(plan.key), at);
     const bytesMax = Math.min(request.valueBytesMax ?? cheapBytesMax, cheapBytesMax);
-    if (stored !== undefined && stored.valueBytes > bytesMax) return undefined;
-    const found = stored && versions.cachedObject(stored);
-    if (stored !== undefined && found === undefined) return undefined;
+    if (stored !== undefined && (stored.valueBytes > bytesMax || !versions.isCached(stored.ticket)))
+      return undefined;
+    if (revision === undefined) {
+      const isOfNewest = read.withRevision && read.revision === 0 && !read.isLocal;
+      return isOfNewest && isUpToDate(state, now) ? 'dirty' : undefined;
+    }
     this.answeredNow += 1;
-    return plan.answer(found, this.#served(read, revision, false));
+    if (newest !== undefined) this.waited += 1;
+    return plan.answer(
+      stored && versions.cachedObject(stored),
+      this.#served(read, revision, false),
+    );
   }
 
   /** Valid reads that came together. */
@@ -99,6 +119,7 @@ export class Reads {
       return;
     }
     this.heldCount += reads.length;
+    this.waited += reads.length;
     const ticket = nextTicket(state);
     const last = this.#held.at(-1);
     if (last?.ticket === ticket) last.reads.push(...reads);
@@ -229,14 +250,13 @@ export class Reads {
   }
 
   /** A version never changes, so its value may be loaded after the core has chosen it. */
-  #showKey({ read, revision, through }: Effect<'showRead'>, plan: KeyRead, served: Served): void {
-    const { state, versions } = this.#parts;
+  #showKey({ read, revision }: Effect<'showRead'>, plan: KeyRead, served: Served): void {
+    const { versions } = this.#parts;
     const { token, key = toMapKey(plan.key) } = read;
-    const staged = stagedAt(state.ledger, key, through);
-    const stored = staged === undefined ? versions.index.find(key, revision) : undefined;
+    const stored = versions.index.find(key, revision);
     // A burst of gets would copy or load a large value for each, only to drop it.
     if (this.#pending.withholds(token, stored?.valueBytes ?? 0)) return;
-    const found = stored === undefined ? staged && objectOf(staged) : versions.cachedObject(stored);
+    const found = stored && versions.cachedObject(stored);
     if (stored === undefined || found !== undefined) {
       this.#pending.settle(token, plan.answer(found, served));
     } else if (this.loading >= loadingReadsMax) {

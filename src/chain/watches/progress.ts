@@ -12,7 +12,7 @@ interface Request {
 
 /**
  * Clients that ask how far their watches have come (R24). The answer names the newest revision (R21): it waits until the watch has
- * everything that was in the log of this node when the request came.
+ * everything that this node had synced when the request came.
  */
 export class ProgressRequests {
   readonly #state: NodeState;

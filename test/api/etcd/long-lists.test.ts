@@ -68,7 +68,14 @@ function ask(asked: Partial<RangeRequest>, sorts = new SortMemory(undefined), on
     result: await pageOf(operation.value),
   });
   const clock = new ManualClock();
-  const context = { handler: { execute }, clock, sorts, memberId: '1', view: () => undefined };
+  const context = {
+    handler: { execute },
+    clock,
+    sorts,
+    named: { revision: 0 },
+    memberId: '1',
+    view: () => undefined,
+  };
   const origin = new PlainCall('grpc', newConnection());
   const memory = onlyReads ? ({ grow: () => undefined } as unknown as Reservation) : undefined;
   const call = EtcdCall.of(context as unknown as EtcdContext, origin, memory);

@@ -22,6 +22,7 @@ function range(key: string, fields: Partial<RangeRequest> = {}): unknown {
     limits: {},
     memberId: '1',
     view: () => undefined,
+    named: { revision: 0 },
   };
   const options = {
     cluster: {},

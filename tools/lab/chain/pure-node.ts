@@ -1,5 +1,5 @@
 import { cutAfter } from '../../../src/chain/ledger/epoch-ranges.js';
-import { cutSuffix, emptyLedger, objectOf } from '../../../src/chain/ledger/fold.js';
+import { cutSuffix, emptyLedger } from '../../../src/chain/ledger/fold.js';
 import { step } from '../../../src/chain/protocol/core.js';
 import type { RangeHash } from '../../../src/chain/protocol/divergence/comparison.js';
 import { storedOf } from '../../../src/chain/protocol/divergence/findings.js';
@@ -8,7 +8,6 @@ import type { ChainEffect, ChainInput } from '../../../src/chain/protocol/inputs
 import { downMessage, feedEnd } from '../../../src/chain/protocol/links/downstream.js';
 import { upMessage } from '../../../src/chain/protocol/links/upstream.js';
 import type { Refusal } from '../../../src/chain/protocol/messages.js';
-import { stagedAt } from '../../../src/chain/protocol/reads/read.js';
 import { isConfirmed, nextTicket } from '../../../src/chain/protocol/reads/replica-reads.js';
 import { startState } from '../../../src/chain/protocol/start.js';
 import type { NodeIdentity, NodeState } from '../../../src/chain/protocol/state.js';
@@ -271,12 +270,11 @@ export class PureNode {
         return { type: 'showLeases', token: effect.request.token, leases: effect.leases };
       case 'showRead': {
         const { ledger } = this.state;
-        const { read, revision, through, askedTail } = effect;
+        const { read, revision, askedTail } = effect;
         const { token, key, isLocal, withRevision } = read;
         const watermark = ledger.watermark.index;
         if (key === undefined) return { type: 'showState', token, revision, watermark };
-        const staged = stagedAt(ledger, key, through);
-        const found = staged === undefined ? this.disk.objects.get(key) : objectOf(staged);
+        const found = this.disk.objects.get(key);
         const named = isLocal || withRevision ? revision : undefined;
         const answer = { type: 'value', found, askedTail, revision: named } as const;
         return { type: 'answerRead', token, answer };

@@ -183,6 +183,23 @@ export const scenarios: readonly Scenario[] = [
     depth: 6,
   },
   {
+    name: 'the newest revision and a range are read while disks are slow, and a member is removed',
+    members: ['a', 'b', 'c'],
+    waiting: [],
+    first: ['hold ack b>a'],
+    channels: ['disk', 'watermarkAnswer c>a'],
+    budget: { hold: 2, release: 1, write: 2, newest: 1, range: 1, evict: 1, tick: 1 },
+    depth: 6,
+  },
+  {
+    name: 'the newest revision is asked for while disks are slow, and the chain is reordered',
+    members: ['a', 'b', 'c'],
+    waiting: [],
+    channels: ['disk', 'ack'],
+    budget: { hold: 2, release: 1, write: 1, newest: 2, reorder: 1 },
+    depth: 6,
+  },
+  {
     name: 'a range is read while the chain is reordered',
     members: ['a', 'b', 'c'],
     waiting: [],

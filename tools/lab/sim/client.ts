@@ -36,6 +36,8 @@ export class SimClient {
   readonly #author: TrueClient;
   #ids: ReturnType<typeof requestIds>;
   #preferred = 0;
+  /** Calls that leave at the same time arrive together. */
+  #packet = { sentAt: Number.NaN, delayMs: 0 };
   /** The second copies of doubled calls, unless they were refused. */
   readonly #lateCopies = new Set<{ readonly request: string }>();
 
@@ -128,11 +130,13 @@ export class SimClient {
   ): Promise<AttemptResult<Answer>> {
     const { schedule, network } = this.#cluster;
     const { random } = this;
+    if (this.#packet.sentAt !== schedule.now)
+      this.#packet = { sentAt: schedule.now, delayMs: network.delay() };
     return new Promise((resolve) => {
       const later = (result: AttemptResult<Answer>): void => {
         schedule.after(network.delay(), () => resolve(result));
       };
-      schedule.after(network.delay(), () => {
+      schedule.after(this.#packet.delayMs, () => {
         const { process, clients } = place ?? {};
         if (process === undefined || clients === undefined || process.isDead) {
           later({ type: 'unsent' });

@@ -1,4 +1,6 @@
+import { stalledWaitMs } from '../../../src/api/etcd/revision.js';
 import { noBytes, toMapKey } from '../../../src/base/bytes.js';
+import type { ResponseHeader } from '../../../src/gen/etcdserverpb/header.js';
 import {
   KVService,
   type PutRequest,
@@ -43,6 +45,8 @@ export class EtcdCaller {
   readonly #recorder: Recorder;
   readonly #random: SeededRandom;
   readonly #network: Network;
+  /** The highest revision that each process has named to this client. */
+  readonly #named = new WeakMap<SimProcess, number>();
 
   constructor(name: string, cluster: SimCluster, recorder: Recorder, random: SeededRandom) {
     this.#name = name;
@@ -58,20 +62,20 @@ export class EtcdCaller {
     const { authors, token } = this.#cluster;
     authors.sendsWithoutId({ address: this.#name, user: token && 'root' }, value);
     const choice = this.#random.float();
-    if (choice < 0.35) return this.#get(key);
-    if (choice < 0.5) return this.#list(prefix);
+    if (choice < 0.35) return this.#get(key, this.#random.chance(0.3));
+    if (choice < 0.5) return this.#list(prefix, this.#random.chance(0.3));
     if (choice < 0.75) return this.#put(key, value);
     if (choice < 0.82) return this.#delete(key);
     return choice < 0.96 ? this.#swap(key, value) : this.#lock();
   }
 
-  async #get(key: string): Promise<void> {
-    const { schedule, answers, coverage } = this.#cluster;
-    const [start, newest] = [schedule.now, answers.newest];
-    const answer = await this.#read(KVService.range, rangeOf({ key: Buffer.from(key) }));
+  async #get(key: string, serializable: boolean): Promise<void> {
+    const { schedule, coverage } = this.#cluster;
+    const start = schedule.now;
+    const request = rangeOf({ key: Buffer.from(key), serializable });
+    const answer = await this.#read(KVService.range, request);
     if (answer === undefined) return;
     const revision = answer.header?.revision ?? 0;
-    answers.checkNewest(revision, newest);
     const [found] = answer.kvs.map(objectOf);
     this.#recorder.add({
       verb: 'get',
@@ -85,14 +89,14 @@ export class EtcdCaller {
     coverage.count('read through etcd');
   }
 
-  async #list(prefix: string): Promise<void> {
+  async #list(prefix: string, serializable: boolean): Promise<void> {
     const { schedule } = this.#cluster;
     const start = schedule.now;
     const [from, to] = [prefix, `${prefix}~`];
     const limit = this.#random.int(4);
     const answer = await this.#read(
       KVService.range,
-      rangeOf({ key: Buffer.from(from), rangeEnd: Buffer.from(to), limit }),
+      rangeOf({ key: Buffer.from(from), rangeEnd: Buffer.from(to), limit, serializable }),
     );
     if (answer === undefined) return;
     const { header, kvs, more, count } = answer;
@@ -107,6 +111,7 @@ export class EtcdCaller {
       from,
       to,
       descending: false,
+      ...(serializable && { revision: page.revision }),
       start,
       end: schedule.now,
       answer: page,
@@ -217,7 +222,7 @@ export class EtcdCaller {
   }
 
   /** Undefined if the call fails. */
-  #read<Request, Response>(
+  #read<Request extends object, Response extends Headed>(
     method: Definition<Request, Response>,
     request: Request,
   ): Promise<Response | undefined> {
@@ -227,21 +232,42 @@ export class EtcdCaller {
     });
   }
 
-  #call<Request, Response>(
+  /** Compares the revision in the header of every answer with those before it. */
+  async #call<Request extends object, Response extends Headed>(
     method: Definition<Request, Response>,
     request: Request,
   ): Promise<Response> {
-    const { token } = this.#cluster;
-    const { id } = this.#random.pick(this.#cluster.of('proxy'));
+    const { token, answers, schedule } = this.#cluster;
+    const place = this.#random.pick(this.#cluster.of('proxy'));
+    const { id, process } = place;
     const headers = token === undefined ? {} : { token };
-    return this.#network
+    const [start, newest, named] = [
+      schedule.now,
+      answers.newest,
+      process && this.#named.get(process),
+    ];
+    const response = await this.#network
       .call(clientAddressOf(id), method, request, { timeoutMs, headers })
       .catch((error: Error) => {
         const { message } = error;
         check(!aboutUser.test(message), 'users', 'root may do everything', { message });
         throw error;
       });
+    const revision = response.header?.revision ?? 0;
+    if (!('serializable' in request && request.serializable)) answers.checkNewest(revision, newest);
+    if (process === undefined || process !== place.process) return response;
+    // After a longer wait for the chain, a serializable read takes any state.
+    const isInOrder = revision >= (named ?? 0) || schedule.now - start > 0.9 * stalledWaitMs;
+    check(isInOrder || !answers.isTimely, 'freshness', 'the revisions of a server do not go back', {
+      ...{ id, revision, named, start },
+    });
+    this.#named.set(process, Math.max(revision, named ?? 0));
+    return response;
   }
+}
+
+interface Headed {
+  readonly header?: ResponseHeader | undefined;
 }
 
 function rangeOf(fields: Partial<RangeRequest>): RangeRequest {

@@ -30,6 +30,7 @@ export interface AskedRead {
   readonly revision?: number;
   /** Any node answers from the state that it has. */
   readonly local?: boolean;
+  readonly withRevision?: boolean;
 }
 
 /** Records the operations of clients. Looks at each answer by itself at once, and compares all with the log at the end. */
@@ -118,12 +119,12 @@ export class Recorder {
   async get(
     client: SimClient,
     key: string,
-    { node = '', revision = 0, local = false }: AskedRead,
+    { node = '', revision = 0, local = false, withRevision: isWanted }: AskedRead,
   ): Promise<boolean> {
     const { schedule, answers } = this.#cluster;
     const [floor, newest, start] = [answers.floorOf(key), answers.newest, schedule.now];
     const past = revision === 0 ? {} : { revision };
-    const withRevision = revision === 0 && !local && this.answered % 3 === 0;
+    const withRevision = isWanted ?? (revision === 0 && !local && this.answered % 3 === 0);
     const asked = { verb: 'get', client: client.name, key, start, ...past } as const;
     try {
       const answer = await client.read({

@@ -91,9 +91,17 @@ export class Workload {
     if (random.chance(0.005)) return recorder.compact(client, this.#pastRevision(random, -2));
     if (random.chance(0.06)) return recorder.range(client, prefix, this.#nodeToAsk(random));
     if (random.chance(0.03)) return this.#readPast(client, key);
+    if (random.chance(0.1)) return this.#readTogether(client);
     if (random.chance(0.5)) await recorder.get(client, key, this.#nodeToAsk(random));
     else if (random.chance(0.25)) await this.#transact(client, this.#transaction(key, random));
     else await this.#write(client, key);
+  }
+
+  /** R21: such gets share their wait. */
+  async #readTogether(client: SimClient): Promise<void> {
+    const get = (): Promise<boolean> =>
+      this.recorder.get(client, client.random.pick(this.keys), { withRevision: true });
+    await Promise.all([get(), get(), get()]);
   }
 
   /** A proxy passes over far spares, so some reads name a replica that takes itself for current. */

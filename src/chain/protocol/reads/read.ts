@@ -1,6 +1,6 @@
 import type { Member } from '../../../gen/keychaindb/v1/coordinator.js';
 import { isTail, memberOf, type Name, sameName, servesIn, tailOf } from '../../../model/view.js';
-import { type Ledger, type StagedVersion, stagedVersionsOf } from '../../ledger/ledger.js';
+import { type Ledger, stagedVersionsOf } from '../../ledger/ledger.js';
 import { awaitsLossEntry, historyFromAfter } from '../compaction/history.js';
 import { parkedReadsMax } from '../limits.js';
 import type { ReadRequest, Refusal } from '../messages.js';
@@ -14,16 +14,17 @@ import { answerReplicas, confirmTickets, isConfirmed, newestCommittable } from '
  * Reads (CRAQ §2.3, R4, R14, R20, R21). The core names a revision, and the shell reads the index at that revision.
  *
  * A serving node with a read lease has every committed entry in its log (invariant 3). So a read is clean, and answered at once, if
- * nothing that it depends on is staged. A dirty read is answered when the entries that were staged at its arrival are committed, or
- * when the tail says how many of them are: whichever comes first. An answer never holds an entry that is not committed.
+ * nothing that it depends on is staged. A dirty read is answered when the entries that were synced at its arrival are committed, or
+ * those of them that the tail says are: whichever comes first. Every answer is from the committed state of this node.
  */
 
 /** `now` was read after the requests were taken in. */
 export function onReadsReceived(turn: Turn, reads: readonly ReadRequest[], now: number): void {
-  const { waiting, self, nextNonce: firstNonce } = turn.state;
+  const { waiting, counters, self, nextNonce: firstNonce } = turn.state;
   for (const read of reads) {
     const left = advance(turn, { read, through: undefined, firstNonce, askedTail: false }, now);
     if (left === undefined) continue;
+    counters.readsWaited += 1;
     if (waiting.reads.length < parkedReadsMax) waiting.reads.push(left);
     else {
       const message = `${parkedReadsMax} reads wait at ${self.id} for a read lease or for the tail`;
@@ -52,7 +53,10 @@ function advance(turn: Turn, waiting: WaitingRead, now: number): WaitingRead | u
   const through = waiting.through ?? newestCommittable(state, now, read.ticket);
   const verdict = verdictOn(state, read, through);
   if (verdict === 'wait') return through === waiting.through ? waiting : { ...waiting, through };
-  conclude(turn, waiting, verdict, 0);
+  if (verdict === 'show') {
+    const revision = revisionOf(state.ledger, read);
+    turn.effect({ type: 'showRead', read, revision, askedTail: waiting.askedTail });
+  } else turn.refuse(read.token, verdict);
   return undefined;
 }
 
@@ -62,7 +66,7 @@ function advance(turn: Turn, waiting: WaitingRead, now: number): WaitingRead | u
  */
 export function revisionNow(state: NodeState, read: ReadRequest, now: number): number | undefined {
   const verdict = verdictOn(state, read, newestCommittable(state, now, read.ticket));
-  return verdict === 'show' ? revisionOf(state.ledger, read, 0) : undefined;
+  return verdict === 'show' ? revisionOf(state.ledger, read) : undefined;
 }
 
 /** The one rule for all reads. @param through the newest entry that may have been committed when the read arrived */
@@ -74,14 +78,12 @@ function verdictOn(
   const refusal = read.isLocal ? whyNoState(state, read) : whyNotServing(state, read);
   if (refusal !== undefined) return refusal;
   if (!read.isLocal && !isAnswerable(state, read, through)) return 'wait';
-  return showOrRefuse(state, read);
-}
-
-/** For a read that need not wait any longer. */
-function showOrRefuse(state: NodeState, read: ReadRequest): 'show' | Refusal {
-  const refusal =
-    whyNotPermitted(state, read.claim) ?? whyStale(state, read) ?? whyNoRevision(state, read);
-  return refusal ?? 'show';
+  return (
+    whyNotPermitted(state, read.claim) ??
+    whyStale(state, read) ??
+    whyNoRevision(state, read) ??
+    'show'
+  );
 }
 
 function whyNotServing(state: NodeState, { ticket }: ReadRequest): Refusal | undefined {
@@ -124,21 +126,6 @@ function isBeingCompacted(ledger: Ledger, { revision, isHeld }: ReadRequest): bo
   return isHeld !== true && revision >= ledger.historyFrom && revision < historyFromAfter(ledger);
 }
 
-/** @param through the tail has committed this entry; the watermark of this node may still be lower */
-function conclude(
-  turn: Turn,
-  { read, askedTail }: WaitingRead,
-  verdict: 'show' | Refusal,
-  through: number,
-): void {
-  if (verdict !== 'show') {
-    turn.refuse(read.token, verdict);
-    return;
-  }
-  const revision = revisionOf(turn.state.ledger, read, through);
-  turn.effect({ type: 'showRead', read, revision, through, askedTail });
-}
-
 /** The newest state of a standby may be behind etcd's. Its past is the same. */
 function whyStale(
   { ledger }: NodeState,
@@ -164,18 +151,8 @@ export function oldestReadable({ ledger, kept }: NodeState, isHeld = false): num
   return isHeld ? kept.base.revision : ledger.historyFrom;
 }
 
-/** The revision that a read names, or else that of the data after this entry, or after the watermark if that is newer. */
-function revisionOf(ledger: Ledger, { revision }: ReadRequest, through: number): number {
-  const { staged, committedRevision, watermark } = ledger;
-  if (revision > 0) return revision;
-  if (through <= watermark.index) return committedRevision;
-  return staged.findLast(({ end }) => end.index <= through)?.revisions.after ?? committedRevision;
-}
-
-/** The newest version of a key through an entry, if it is still staged here. */
-export function stagedAt(ledger: Ledger, key: string, through: number): StagedVersion | undefined {
-  if (through <= ledger.watermark.index) return undefined;
-  return stagedVersionsOf(ledger, key)?.findLast(({ index }) => index <= through);
+function revisionOf({ committedRevision }: Ledger, { revision }: ReadRequest): number {
+  return revision > 0 ? revision : committedRevision;
 }
 
 /** Sends one query for all reads that wait by now; only one query is in flight. */
@@ -264,22 +241,15 @@ export function onWatermarkAnswer(
 ): void {
   const { state } = turn;
   const { active, waiting } = state;
-  const { query, reads } = waiting;
+  const { query } = waiting;
   if (query?.nonce !== answer.nonce || active === undefined || !isTail(active, answer.from)) return;
   waiting.query = undefined;
   if (active.epoch === query.epoch && answer.epoch === query.epoch && hasReadLease(state, now)) {
     // The tail may have answered before a write that a later read must see.
-    waiting.reads = reads.filter(({ firstNonce }) => firstNonce > query.nonce);
-    for (const each of reads) {
-      if (each.firstNonce > query.nonce) continue;
-      const told = withAnswer(each, through);
-      // A whole state is in the index only: the acknowledgment of the commit is on its way up.
-      if (each.read.key === undefined) waiting.reads.push(told);
-      else conclude(turn, told, showOrRefuse(state, told.read), through);
-    }
-    waiting.leases = waiting.leases.map((asked) =>
-      asked.firstNonce <= query.nonce ? withAnswer(asked, through) : asked,
-    );
+    const told = <Request>(each: WaitingRead<Request>): WaitingRead<Request> =>
+      each.firstNonce <= query.nonce ? withAnswer(each, through) : each;
+    waiting.reads = waiting.reads.map(told);
+    waiting.leases = waiting.leases.map(told);
     advanceReads(turn, now);
   }
   askTail(turn, now);

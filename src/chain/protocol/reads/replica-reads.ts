@@ -58,8 +58,8 @@ export function newestCommittable(
   const { ledger } = state;
   if (isConfirmed(state, ticket)) return ledger.watermark.index;
   if (!hasReadLease(state, now)) return undefined;
-  // Everything up to the watermark of the tail with authority is committed, and nothing above it.
-  return (state.authority ? ledger.watermark : ledger.last).index;
+  // The tail with authority knows what is committed. It commits no entry before this node has said that it is on its disk (R11).
+  return (state.authority ? ledger.watermark : ledger.synced).index;
 }
 
 /** A read has taken the next ticket. Its query leaves when the one before is answered. */
@@ -161,7 +161,7 @@ export function onReplicaQuery(turn: Turn, name: Name, nonce: number, now: numbe
   answerReplicas(turn, now);
 }
 
-/** Answers each query once all is committed that was in the log at its arrival. Call this after commits. */
+/** Answers each query once all is committed that was synced at its arrival. Call this after commits. */
 export function answerReplicas(turn: Turn, now: number): void {
   const { state } = turn;
   const { waiting, ledger } = state;

@@ -252,23 +252,6 @@ export const searched: readonly Mutant[] = [
     ],
   },
   {
-    name: 'a dirty read answers the staged version without asking',
-    rule: 'R14, CRAQ §2.3',
-    hunt: 'search: dirty reads while the chain changes',
-    edits: [
-      {
-        file: 'chain/protocol/reads/read.ts',
-        find: 'return key !== undefined && !mayLackRevision && stagedVersionsOf(ledger, key) === undefined;',
-        put: 'return key !== undefined;',
-      },
-      {
-        file: 'chain/protocol/reads/read.ts',
-        find: 'conclude(turn, waiting, verdict, 0);',
-        put: 'conclude(turn, waiting, verdict, read.isLocal || read.key === undefined ? 0 : state.ledger.last.index);',
-      },
-    ],
-  },
-  {
     name: 'a dirty read answers the last committed version without asking',
     rule: 'R14, CRAQ §2.3',
     hunt: 'search: dirty reads while the chain changes',
@@ -287,8 +270,8 @@ export const searched: readonly Mutant[] = [
     edits: [
       {
         file: 'chain/protocol/reads/read.ts',
-        find: 'const { waiting, self, nextNonce: firstNonce } = turn.state;',
-        put: `const { waiting, self } = turn.state;
+        find: 'const { waiting, counters, self, nextNonce: firstNonce } = turn.state;',
+        put: `const { waiting, counters, self } = turn.state;
   const firstNonce = 0;`,
       },
     ],
@@ -359,21 +342,20 @@ export const searched: readonly Mutant[] = [
     edits: [
       {
         file: 'chain/protocol/reads/replica-reads.ts',
-        find: '(state.authority ? ledger.watermark : ledger.last).index',
+        find: '(state.authority ? ledger.watermark : ledger.synced).index',
         put: 'ledger.watermark.index',
       },
     ],
   },
   {
-    name: 'a range takes the word of the tail for its own commit',
-    rule: 'R20',
-    hunt: 'search: a range is read while a write is under way, and a member is removed',
+    name: 'the tail commits what a member before it has not synced',
+    rule: 'R11, R21',
+    hunt: 'search: the newest revision and a range are read while disks are slow, and a member is removed',
     edits: [
       {
-        file: 'chain/protocol/reads/read.ts',
-        find: `if (each.read.key === undefined) waiting.reads.push(told);
-      else conclude(turn, told, showOrRefuse(state, told.read), through);`,
-        put: 'conclude(turn, told, showOrRefuse(state, told.read), each.read.key === undefined ? 0 : through);',
+        file: 'chain/protocol/writes/write.ts',
+        find: 'let limit = syncedThrough(state);',
+        put: 'let limit = state.ledger.synced;',
       },
     ],
   },

@@ -135,6 +135,18 @@ export const simulated: readonly Mutant[] = [
     ],
   },
   {
+    name: 'gets that share a wait are answered before it',
+    rule: 'R21',
+    hunt: 'provoke: dirty read',
+    edits: [
+      {
+        file: 'proxy/runtime.ts',
+        find: 'return this.#waits.add(asked, edge);',
+        put: 'return Promise.resolve(this.#readNear(asked, edge, 0, 1) as OperationResult);',
+      },
+    ],
+  },
+  {
     name: 'a linearizable range is read like a serializable one',
     rule: 'R21',
     hunt: 'provoke: dirty read',
