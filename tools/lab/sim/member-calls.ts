@@ -2,7 +2,7 @@ import { memberIdIn } from '../../../src/api/etcd/call.js';
 import { pause } from '../../../src/base/clock.js';
 import { KeychainError } from '../../../src/base/errors.js';
 import { ClusterService } from '../../../src/gen/etcdserverpb/cluster.js';
-import { etcdMembersOf, listedIn, nodesOf } from '../../../src/model/view.js';
+import { etcdMembersOf, isKeptOut, listedIn, nodesOf } from '../../../src/model/view.js';
 import type { Definition } from '../../../src/rpc/method.js';
 import { check } from '../base/check.js';
 import type { SeededRandom } from '../base/seeded-random.js';
@@ -96,6 +96,12 @@ export class Installer {
     const isOwed = (): boolean =>
       etcdMembersOf(cluster.ghost.decided).some((m) => m.id === ID && m.learner);
     while (ID !== undefined && isOwed() && !machine.isLost) {
+      // S5: the announcement lets a removed id return only at that address.
+      const view = cluster.ghost.decided;
+      if (machine.address !== address && view && isKeptOut(view, machine)) {
+        while (isOwed()) await this.#call(ClusterService.memberRemove, { ID });
+        return this.#join(machine);
+      }
       if ((await this.#call(ClusterService.memberPromote, { ID })) !== undefined) continue;
       cluster.coverage.count('learner promoted');
       const node = nodesOf(cluster.ghost.decided).find((each) => each.id === id);
