@@ -61,25 +61,27 @@ t.test('servers join a running cluster; the sixth one runs no coordinator', asyn
   }
 });
 
-t.test('a server that lost its disk takes its place again', async (t) => {
-  await lab.kill('server-2');
-  await lab.serving(lab.ids.filter((id) => id !== 'server-2'));
-  await lab.wipe('server-2');
-  lab.start('server-2');
-  await lab.serving(lab.ids);
-  await t.resolves(
-    hasCoordinators('server-1', 'server-2-2', 'server-3', 'server-4', 'server-5'),
-    'its coordinator has a new name: the vote of the old one is lost',
-  );
-});
-
 t.test('a server that stops ends its watches, and says why', async (t) => {
   const id = 'server-6';
   const watch = await fetch(`http://${lab.named(id).http}/v1/watch?key=watched`);
   lab.signal(id, 'SIGTERM');
   t.match(await watch.text(), '"reason":"SHUTTING_DOWN"');
   await lab.gone(id);
-  await lab.launch(id);
+});
+
+// The sixth server stays down meanwhile: it may take any vote that is free, if only for a moment.
+t.test('a server that lost its disk takes its place again', async (t) => {
+  const five = lab.ids.filter((id) => id !== 'server-6');
+  await lab.kill('server-2');
+  await lab.serving(five.filter((id) => id !== 'server-2'));
+  await lab.wipe('server-2');
+  lab.start('server-2');
+  await lab.serving(five);
+  await t.resolves(
+    hasCoordinators('server-1', 'server-2-2', 'server-3', 'server-4', 'server-5'),
+    'its coordinator has a new name: the vote of the old one is lost',
+  );
+  await lab.launch('server-6');
   await lab.serving(lab.ids);
 });
 
