@@ -254,8 +254,7 @@ const counts: readonly (readonly [
     'nodes',
     1_024,
     /limit is 1024/,
-    (client, at) =>
-      client.addMember(`n${at}`, `127.1.${at >> 8}.${at & 255}:1`, { timeoutMs: 60_000 }),
+    (client, at) => client.addMember(`n${at}`, `127.1.${at >> 8}.${at & 255}:1`),
   ],
 ];
 
@@ -302,7 +301,8 @@ async function flood(t: Test, lab: Lab, own: object, message: Buffer, count: num
   const send = (session: ClientHttp2Session) =>
     new Promise<unknown>((resolve) => {
       const stream = session.request(headers).end(request).resume();
-      const ended = ({ 'grpc-status': code }: IncomingHttpHeaders) => code && resolve(code);
+      const ended = ({ 'grpc-status': code, 'grpc-message': why = '' }: IncomingHttpHeaders) =>
+        code && resolve(`${code} ${decodeURIComponent(`${why}`)}`);
       stream
         .on('response', ended)
         .on('trailers', ended)
@@ -318,7 +318,9 @@ async function flood(t: Test, lab: Lab, own: object, message: Buffer, count: num
   }
   const ends = Map.groupBy(await Promise.all(calls), String);
   t.comment([...ends].map(([end, { length }]) => `${length} × ${end}`).join(', '));
-  return (code: status): number => ends.get(`${code}`)?.length ?? 0;
+  return (code: status, words = /^/): number =>
+    [...ends].flatMap(([end, all]) => (end.startsWith(`${code} `) && words.test(end) ? all : []))
+      .length;
 }
 
 t.test('ten times the calls that may run at once wait, or are refused', options, async (t) => {
@@ -328,20 +330,26 @@ t.test('ten times the calls that may run at once wait, or are refused', options,
   await t.resolves(lab.client({ timeoutMs: 20_000 }).put('after', ''));
 });
 
-t.test('ten times the logins that may wait are refused, or time out', options, async (t) => {
-  const lab = await smallServer(t);
-  const { auth } = lab.client();
-  await auth.addUser('root', 'right');
-  await auth.grantRole('root', 'root');
-  await auth.enable();
-  const wrong = Buffer.concat([field(1, 'root'), field(2, 'wrong')]);
-  const headers = { ':path': '/etcdserverpb.Auth/Authenticate', 'grpc-timeout': '5S' };
-  const ended = await flood(t, lab, headers, wrong, 40_960);
-  t.equal(ended(status.OK), 0);
-  t.ok(ended(status.INVALID_ARGUMENT) < 100, 'few of the passwords were tried');
-  const login = { user: 'root', password: 'right' };
-  t.equal(await post(lab.named('s1').grpc, '/v1/login', login), '');
-});
+t.test(
+  'of ten times the logins that may wait, the further ones are refused',
+  options,
+  async (t) => {
+    const lab = await smallServer(t);
+    const { auth } = lab.client();
+    await auth.addUser('root', 'right');
+    await auth.grantRole('root', 'root');
+    await auth.enable();
+    const wrong = Buffer.concat([field(1, 'root'), field(2, 'wrong')]);
+    const headers = { ':path': '/etcdserverpb.Auth/Authenticate', 'grpc-timeout': '5S' };
+    const ended = await flood(t, lab, headers, wrong, 40_960);
+    t.equal(ended(status.OK), 0);
+    // After any other code the Go client would end its watches.
+    t.ok(ended(status.UNAVAILABLE, /4096 logins from your address wait/) > 0, 'refused in time');
+    t.ok(ended(status.INVALID_ARGUMENT) < 100, 'few of the passwords were tried');
+    const login = { user: 'root', password: 'right' };
+    t.equal(await post(lab.named('s1').grpc, '/v1/login', login), '');
+  },
+);
 
 t.test(
   'of ten times the snapshots that may run, the further ones are refused',

@@ -38,13 +38,23 @@ export class ServerDirectory {
     return nodesOf(view).map(({ id }) => ({ id, clientUrls: this.urlsOf(id) }));
   }
 
+  /** Call this for each view. A server that has never run is not dialed: each change of the view would cost as many dials as there are. */
+  follow(view: View): void {
+    void this.refresh(view, ({ incarnation }) => incarnation > 0);
+  }
+
   /** Asks the servers that are new in the view. Resolves when each has answered or failed to. */
-  async refresh(view: View | undefined): Promise<void> {
+  async refresh(
+    view: View | undefined,
+    isAsked: (member: Member) => boolean = () => true,
+  ): Promise<void> {
     const members = nodesOf(view);
     for (const id of this.#known.keys()) {
       if (!members.some((member) => member.id === id)) this.#known.delete(id);
     }
-    const unknown = members.filter((m) => this.#known.get(m.id)?.incarnation !== m.incarnation);
+    const unknown = members.filter(
+      (m) => isAsked(m) && this.#known.get(m.id)?.incarnation !== m.incarnation,
+    );
     await Promise.all(unknown.map((member) => this.#asking.get(member.id) ?? this.#ask(member)));
   }
 

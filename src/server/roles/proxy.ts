@@ -283,7 +283,7 @@ export class ProxyRole {
     const describe: Describe = async ({ id, address }) =>
       id === here?.node.id ? here.describe() : this.#peers.describe(address);
     const directory = new ServerDirectory(describe);
-    if (node !== undefined) proxy.view$.subscribe((view) => void directory.refresh(view));
+    if (node !== undefined) proxy.view$.subscribe((view) => directory.follow(view));
     const reclaim = async (address: string): Promise<unknown> =>
       address === here?.address
         ? here.node.current?.reclaim()

@@ -32,6 +32,16 @@ t.test('the directory follows servers that start late, die, move and leave', asy
   t.same(await urlsAfter(viewOf({ s1: 3 })), [['http://c:1'], []]);
 });
 
+t.test('a change of the view dials no server that has never run', async (t) => {
+  const asked: string[] = [];
+  const directory = new ServerDirectory(async ({ id }) => {
+    asked.push(id);
+    throw new Error(`${id} is down`);
+  });
+  directory.follow(viewOf({ s1: 1, s2: 0 }));
+  t.same(asked, ['s1']);
+});
+
 t.test('the default URL never has a wildcard as its host', async (t) => {
   const peer = 's1.example:2380';
   t.equal(defaultClientUrl({ listen: '0.0.0.0:1', peer, hasTls: true }), 'https://s1.example:1');
