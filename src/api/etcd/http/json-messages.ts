@@ -7,17 +7,17 @@ import {
   type JsonValue,
   toBinary,
 } from '@bufbuild/protobuf';
-import { isReflectList, isReflectMessage, reflect } from '@bufbuild/protobuf/reflect';
 import { BinaryReader, WireType } from '@bufbuild/protobuf/wire';
 import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
 import { status } from '@grpc/grpc-js';
 import { assert } from '../../../base/assert.js';
-import { noBytes, toBase64 } from '../../../base/bytes.js';
+import { noBytes } from '../../../base/bytes.js';
 import { KeychainError } from '../../../base/errors.js';
 import { checkItems, parseJson } from '../../../base/json-input.js';
 import { objectsIn, parseExactly } from '../../../base/json-text.js';
 import { descriptors } from '../../../gen/etcdserverpb/descriptors.js';
 import { EtcdError } from '../errors.js';
+import { fieldTexts, messageJson } from './wire-json.js';
 
 /*
  * Messages as etcd's gateway writes them: bytes in base64, numbers of 64 bits as text, empty fields left out, and names as in the
@@ -70,8 +70,7 @@ function encoded(path: string, json: string): Uint8Array {
 
 /** The response of a method as JSON. */
 export function decodeResponse(path: string, bytes: Uint8Array): string {
-  const { output } = methodAt(path);
-  return JSON.stringify(jsonOf(reflect(output, fromBinary(output, bytes))));
+  return messageJson(methodAt(path).output, bytes);
 }
 
 /** By the last piece of their messages. */
@@ -151,10 +150,8 @@ async function* fieldsInParts(
       yield `${opening(field)}{`;
       yield* fieldsInParts(field.message, nestedBytes, input);
     } else if (field !== undefined) {
-      const json = JSON.stringify(
-        jsonOf(reflect(message, fromBinary(message, run)).get(field), field),
-      );
-      yield opening(field) + (field.fieldKind === 'list' ? json.slice(1, -1) : json);
+      const text = fieldTexts(message, run)[number];
+      if (text !== undefined) yield opening(field) + text;
     }
   }
   yield `${closing()}}`;
@@ -182,18 +179,6 @@ function runAt(part: Uint8Array): { number: number; end: number; nestedBytes: nu
     end = reader.pos;
   }
   return { number, end, nestedBytes: 0 };
-}
-
-/** The library's `toJson` builds base64 character by character, in 40 times the memory of a value. etcd's messages have no maps. */
-function jsonOf(value: unknown, field?: DescField): unknown {
-  if (isReflectMessage(value)) {
-    const set = value.sortedFields.filter((each) => value.isSet(each));
-    return Object.fromEntries(set.map((each) => [each.name, jsonOf(value.get(each), each)]));
-  }
-  if (isReflectList(value)) return Array.from(value, (item) => jsonOf(item, field));
-  if (value instanceof Uint8Array) return toBase64(value);
-  if (typeof value === 'bigint') return String(value);
-  return (typeof value === 'number' ? field?.enum?.value[value]?.name : undefined) ?? value;
 }
 
 /** @param path as in gRPC: /PACKAGE.SERVICE/METHOD */
