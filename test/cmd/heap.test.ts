@@ -8,7 +8,7 @@ t.test('each generation may grow only while its collections are frequent', async
   const after = (kind: 'collectedYoung' | 'collectedAll', everyMs: number): string => {
     for (let i = 0; i < 20; i += 1) {
       now += everyMs;
-      policy[kind](now);
+      policy[kind](now, 1, 2 << 20);
     }
     return policy.flags.map((flag) => flag.split('=')[1]).join();
   };
@@ -21,44 +21,43 @@ t.test('each generation may grow only while its collections are frequent', async
   t.equal(after('collectedAll', 90_000), '1,50');
 });
 
-t.test(
-  'old buffers are worth a full collection only in a small heap that is often idle',
-  async (t) => {
-    const wishes = (
-      ...uses: (readonly [heapMb: number, bufferMb: number, idleSeconds: number])[]
-    ) => {
-      const policy = new HeapPolicy();
-      return uses.map(([heap, buffers, idle]) =>
-        policy.wantsFull({
-          heapBytes: heap << 20,
-          bufferBytes: buffers << 20,
-          idleMs: 1_000 * idle,
-        }),
-      );
-    };
-    t.same(wishes([40, 30, 0], [40, 10, 5], [40, 25, 11], [40, 90, 30]), [
-      false,
-      false,
-      true,
-      false,
-    ]);
-    t.same(wishes([40, 10, 0], [40, 20, 60]), [false, false], 'few buffers');
-    t.same(wishes([40, 10, 0], [40, 50, 9]), [false, false], 'a busy process');
-    t.same(wishes([400, 10, 0], [400, 50, 60]), [false, false], 'a large heap');
+t.test('a large young generation may grow only while its collections are costly', async (t) => {
+  const policy = new HeapPolicy();
+  let now = 0;
+  const after = (ms: number, semiMb: number, count = 100): string | undefined => {
+    for (let i = 0; i < count; i += 1) {
+      now += 50;
+      policy.collectedYoung(now, ms, semiMb << 20);
+    }
+    return policy.flags[0]?.split('=')[1];
+  };
+  t.same([after(1, 4), after(1, 8), after(5, 8)], ['2', '1', '2']);
+  t.equal(after(5, 16, 10), '1', 'the cost at the size before does not count');
+  t.equal(after(5, 16), '2');
+});
+
+t.test('much garbage is worth a full collection, at most once in 5 s', async (t) => {
+  const wants = (heapMb: number, garbageMb: number, now: number): boolean => {
     const policy = new HeapPolicy();
-    for (const now of [0, 1_000]) policy.collectedAll(now);
-    for (const at of [0, 1])
-      policy.wantsFull({ heapBytes: 0, bufferBytes: at << 24, idleMs: at * 20_000 });
-    policy.collectedAll(21_000);
-    t.match(policy.flags, [/=1$/, /=50$/], 'such a collection is no sign of a busy process');
-  },
-);
+    const use = { heapBytes: heapMb << 20, bufferBytes: 0, freeBytes: 2 ** 33 };
+    policy.collectedAll(0);
+    policy.wantsFull(use, 0);
+    return policy.wantsFull({ ...use, bufferBytes: garbageMb << 20 }, now);
+  };
+  t.ok(wants(40, 30, 6_000));
+  t.notOk(wants(40, 20, 6_000), 'little garbage');
+  t.notOk(wants(40, 30, 4_000), 'too soon');
+  t.notOk(wants(400, 100, 6_000), 'a large heap');
+});
 
 t.test('garbage may take only half of the free memory', async (t) => {
   const policy = new HeapPolicy();
   for (const now of [0, 1_000]) policy.collectedAll(now);
   const after = (bufferMb: number, freeMb: number) => [
-    policy.isCrowded({ heapBytes: 50 << 20, bufferBytes: bufferMb << 20 }, freeMb << 20),
+    policy.wantsFull(
+      { heapBytes: 50 << 20, bufferBytes: bufferMb << 20, freeBytes: freeMb << 20 },
+      2_000,
+    ),
     policy.flags[1]?.split('=')[1],
   ];
   t.same(after(0, 1_000), [false, '200']);
@@ -143,7 +142,7 @@ t.test(
 t.test('while V8 marks, only a lack of memory is a reason to collect', async (t) => {
   const policy = new HeapPolicy();
   const isCrowded = (bufferMb: number): boolean =>
-    policy.isCrowded({ heapBytes: 50 << 20, bufferBytes: bufferMb << 20 }, 60 << 20);
+    policy.wantsFull({ heapBytes: 50 << 20, bufferBytes: bufferMb << 20, freeBytes: 60 << 20 }, 0);
   t.same([isCrowded(0), isCrowded(40)], [false, true]);
   policy.beganMarking();
   t.notOk(isCrowded(40 + 64), 'the buffer that has started the collection starts no other');

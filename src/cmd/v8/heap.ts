@@ -1,20 +1,20 @@
 import { constants, PerformanceObserver, performance } from 'node:perf_hooks';
-import { getHeapStatistics, setFlagsFromString } from 'node:v8';
+import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { freeMemoryBytes, systemUsage } from '../../base/process-usage.js';
 
 /*
  * Sizes V8's heap by the work (decision 62). Left alone, V8 doubles the young generation whenever enough objects have survived in all,
  * however long that took: a server with a few writes a second can reach 128 MB of it. A fixed small
- * heap would cost a busy server a third of its throughput. So each generation may grow only while its collections are frequent. V8
- * reads both flags at each collection.
+ * heap would cost a busy server a third of its throughput. So each generation may grow only while its collections are frequent, and
+ * a large young one only while they are costly. V8 reads both flags at each collection.
  *
  * Large buffers, such as the pages of a list, die young but hardly fill the young generation. V8 lets 64 MB of them pile up, and then
  * collects the whole heap: that would take a third of the CPU of a list. So after a full collection we poll the memory of buffers for as
  * long as it keeps growing, and collect only the young generation, earlier.
  *
- * Small buffers share a pool, and in a calm process each pool lives long enough to grow old. V8 would keep 64 MB of dead pools, so we
- * start a full collection earlier, as long as the heap is small and the process has time to spare.
+ * Other buffers live long enough to grow old, such as the pools of small ones. V8 would keep 64 MB of them after their death, so we
+ * start a full collection earlier.
  *
  * All of this gives way to the memory limit. Garbage may take only half of the memory that is still free.
  */
@@ -22,6 +22,10 @@ import { freeMemoryBytes, systemUsage } from '../../base/process-usage.js';
 /** The young generation may grow while it is collected more than so often within so many milliseconds. */
 const youngCollectionsMax = 10;
 const windowMs = 4_000;
+/** A semi-space above this size may grow only while its collections take more than this share of the time, over so many milliseconds. */
+const ampleSemiBytes = 6 << 20;
+const youngShareMax = 0.06;
+const shareMs = 2_000;
 /**
  * After a full collection the heap may grow by this many per cent: in a calm process, and in a busy one. V8 would give a small heap a few
  * megabytes, and the buffers of writes fill them several times a second.
@@ -35,9 +39,10 @@ const calmGapMs = 60_000;
 const newBufferBytesMax = 12 << 20;
 const pollMs = 20;
 const quietPollsMax = 50;
-/** A collection for the sake of old buffers needs a heap up to this size, and so many idle milliseconds since the last full one. */
-const smallHeapBytes = 64 << 20;
-const idleMsMin = 10_000;
+/** So much garbage is worth a full collection, if it is also this share of the heap, and the last one is so many milliseconds ago. */
+const worthBytes = 24 << 20;
+const worthShare = 1 / 3;
+const fullGapMs = 5_000;
 /** V8 starts a full collection when buffers have grown by more than this. */
 const pressureBytes = 64 << 20;
 
@@ -48,17 +53,17 @@ const garbageBytesMin = 8 << 20;
 interface HeapUse {
   readonly heapBytes: number;
   readonly bufferBytes: number;
-  /** For how long the event loop has had nothing to do, in all. */
-  readonly idleMs: number;
+  /** The limit less the memory that the process holds. */
+  readonly freeBytes: number;
 }
 
 export class HeapPolicy {
   readonly #youngAt: number[] = [];
+  /** The milliseconds of young collections since a time, all at one size of the semi-space. */
+  #youngCost = { since: 0, ms: 0, semiBytes: 0 };
   #mayYoungGrow = false;
   #fullAt = Number.NEGATIVE_INFINITY;
   #isBusy = false;
-  /** Since the last full collection: the first idle time that was seen, and the least memory of buffers. */
-  #least: Omit<HeapUse, 'heapBytes'> | undefined;
   /** By this many per cent the heap could grow in the free memory. */
   #fittingPercent = Number.POSITIVE_INFINITY;
   /** The least memory of heap and buffers since the last full collection. */
@@ -74,11 +79,19 @@ export class HeapPolicy {
     ];
   }
 
-  /** @param now monotonic milliseconds */
-  collectedYoung(now: number): void {
+  /** @param now monotonic milliseconds at the begin of a collection that took `ms` */
+  collectedYoung(now: number, ms: number, semiBytes: number): void {
     const oldest =
       this.#youngAt.push(now) > youngCollectionsMax ? this.#youngAt.shift() : undefined;
-    this.#mayYoungGrow = oldest !== undefined && now - oldest < windowMs;
+    const cost = this.#youngCost;
+    const isResized = Math.abs(semiBytes - cost.semiBytes) > 1 << 20;
+    cost.ms += ms;
+    if (isResized || now - cost.since > shareMs) {
+      this.#mayYoungGrow = !isResized && cost.ms > youngShareMax * (now - cost.since);
+      this.#youngCost = { since: now, ms: 0, semiBytes };
+    }
+    if (semiBytes <= ampleSemiBytes)
+      this.#mayYoungGrow = oldest !== undefined && now - oldest < windowMs;
   }
 
   /** A full collection has begun in the background. */
@@ -95,38 +108,22 @@ export class HeapPolicy {
     this.#isMarking = false;
     this.#isBusy = now - this.#fullAt < (this.#isBusy ? calmGapMs : busyGapMs);
     this.#fullAt = now;
-    this.#least = undefined;
     this.#leastBytes = Number.POSITIVE_INFINITY;
   }
 
-  /**
-   * Takes the sizes after each collection. True: the caller should start a full one, because garbage threatens the memory limit.
-   * @param freeBytes the limit less the memory that the process holds
-   */
-  isCrowded({ heapBytes, bufferBytes }: Omit<HeapUse, 'idleMs'>, freeBytes: number): boolean {
+  /** Takes the sizes after each collection. True: the caller should start a full one, because there is too much garbage. */
+  wantsFull({ heapBytes, bufferBytes, freeBytes }: HeapUse, now: number): boolean {
     const steps = Math.floor((100 * freeBytes) / 2 / heapBytes / leastPercent);
     this.#fittingPercent = leastPercent * Math.max(1, steps);
     const bytes = heapBytes + bufferBytes;
     this.#leastBytes = Math.min(this.#leastBytes, bytes);
     const grownBytes = bytes - this.#leastBytes;
     const isCrowded =
-      this.mayCollect(freeBytes) &&
       grownBytes > Math.max(garbageBytesMin, heapBytes / leastPercent, freeBytes / 2);
-    if (isCrowded) this.#leastBytes = bytes;
-    return isCrowded;
-  }
-
-  /** Takes the sizes after each collection. True: the caller should start a full one, to free the buffers that have grown old. */
-  wantsFull(use: HeapUse): boolean {
-    const { idleMs, bufferBytes } = this.#least ?? use;
-    const isWanted =
-      use.bufferBytes - bufferBytes > newBufferBytesMax &&
-      use.idleMs - idleMs > idleMsMin &&
-      use.heapBytes <= smallHeapBytes;
-    const least = { idleMs, bufferBytes: Math.min(bufferBytes, use.bufferBytes) };
-    this.#least = isWanted ? undefined : least;
-    // V8 has needed no full collection for a while, and ours must not make the process look busy.
-    if (isWanted) this.#fullAt = Number.NEGATIVE_INFINITY;
+    const isWorth =
+      grownBytes > Math.max(worthBytes, worthShare * heapBytes) && now - this.#fullAt > fullGapMs;
+    const isWanted = (isCrowded || isWorth) && this.mayCollect(freeBytes);
+    if (isWanted) this.#leastBytes = bytes;
     return isWanted;
   }
 }
@@ -186,6 +183,11 @@ function bufferCollector(policy: HeapPolicy): () => void {
   };
 }
 
+function semiSpaceBytes(): number {
+  const space = getHeapSpaceStatistics().find(({ space_name }) => space_name === 'new_space');
+  return (space?.space_used_size ?? 0) + (space?.space_available_size ?? 0);
+}
+
 export function sizeHeapByWork(): void {
   const policy = new HeapPolicy();
   const pollBuffers = bufferCollector(policy);
@@ -199,19 +201,17 @@ export function sizeHeapByWork(): void {
   new PerformanceObserver((list) => {
     for (const entry of list.getEntries()) {
       const kind = (entry as { detail?: { kind: number } }).detail?.kind;
-      if (kind === constants.NODE_PERFORMANCE_GC_MINOR) policy.collectedYoung(entry.startTime);
+      if (kind === constants.NODE_PERFORMANCE_GC_MINOR)
+        policy.collectedYoung(entry.startTime, entry.duration, semiSpaceBytes());
       if (kind === constants.NODE_PERFORMANCE_GC_INCREMENTAL) policy.beganMarking();
       if (kind !== constants.NODE_PERFORMANCE_GC_MAJOR) continue;
       policy.collectedAll(entry.startTime);
       pollBuffers();
     }
     const { used_heap_size: heapBytes, external_memory: bufferBytes } = getHeapStatistics();
-    const { idle: idleMs } = performance.eventLoopUtilization();
     const freeBytes = freeMemoryBytes(systemUsage);
-    const isCrowded = policy.isCrowded({ heapBytes, bufferBytes }, freeBytes);
+    const wantsFull = policy.wantsFull({ heapBytes, bufferBytes, freeBytes }, performance.now());
     apply();
-    if (policy.wantsFull({ heapBytes, bufferBytes, idleMs }) || isCrowded) {
-      startFullCollection();
-    }
+    if (wantsFull) startFullCollection();
   }).observe({ entryTypes: ['gc'] });
 }

@@ -1,6 +1,7 @@
+import { returnFreeMemory } from '../host/malloc.js';
 import { setV8Flags, sizeHeapByWork } from './heap.js';
 
-/* All tuning of V8 at run time. KEYCHAINDB_V8_TUNING=off leaves it out, as for a Node on which it does harm. */
+/* All tuning of V8 and malloc at run time. KEYCHAINDB_V8_TUNING=off leaves it out, as for a Node on which it does harm. */
 
 /**
  * V8 optimizes a function after some hundred calls, instead of some thousand. A lone write passes through hundreds of functions once, so
@@ -19,7 +20,10 @@ let isHeapTuned = false;
 /** Each process begins as a command. One that goes on to serve calls this again. */
 export function tuneV8(kind: 'command' | 'server'): void {
   if (process.env['KEYCHAINDB_V8_TUNING'] === 'off') return;
-  if (kind === 'server') setV8Flags(earlyOptimization);
+  if (kind === 'server') {
+    setV8Flags(earlyOptimization);
+    returnFreeMemory();
+  }
   if (isHeapTuned) return;
   isHeapTuned = true;
   sizeHeapByWork();

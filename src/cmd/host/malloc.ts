@@ -1,0 +1,41 @@
+import type { WrappedFunctionsFromDefinitions } from 'node:ffi';
+
+/*
+ * glibc's malloc keeps the memory of the greatest burst: it raises its thresholds whenever a large buffer is freed, and never returns
+ * free pages that lie between used ones. Other C libraries need none of this.
+ */
+
+/** The parameters of `mallopt`, by the variables with which an operator sets them. */
+const thresholds = {
+  MALLOC_MMAP_THRESHOLD_: { parameter: -3, bytes: 2 << 20 },
+  MALLOC_TRIM_THRESHOLD_: { parameter: -1, bytes: 4 << 20 },
+} as const;
+const trimEveryMs = 2_000;
+
+const signatures = {
+  malloc_trim: { arguments: ['u64'], return: 'i32' },
+  mallopt: { arguments: ['i32', 'i32'], return: 'i32' },
+} as const;
+
+/** Makes a server give free memory back to the kernel. */
+export function returnFreeMemory(): void {
+  const glibc = openGlibc();
+  if (glibc === undefined) return;
+  for (const [variable, { parameter, bytes }] of Object.entries(thresholds))
+    if (process.env[variable] === undefined) glibc.mallopt(parameter, bytes);
+  setInterval(() => glibc.malloc_trim(0n), trimEveryMs).unref();
+}
+
+/** Undefined: there is another C library, or Node may not call it. */
+function openGlibc(): WrappedFunctionsFromDefinitions<typeof signatures> | undefined {
+  // Node would write into the server's log that the module is experimental.
+  const { emitWarning } = process;
+  process.emitWarning = () => undefined;
+  try {
+    return process.getBuiltinModule('node:ffi').dlopen(null, signatures).functions;
+  } catch {
+    return undefined;
+  } finally {
+    process.emitWarning = emitWarning;
+  }
+}
