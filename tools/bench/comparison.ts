@@ -19,6 +19,7 @@ export const comparisonRows = Object.keys(tables) as (keyof typeof tables)[];
 const requests = {
   'cold-put:1': 'put, just after a start',
   'get:128': 'get',
+  'mixed:128': 'gets, with 5 % puts',
   'page:4': 'page of 500 keys',
   'put:128': 'put',
   'put:1': 'put',

@@ -21,13 +21,28 @@ import { chosen, type Settings } from './settings.js';
 export const networkRows = ['3:1ms', '3:10ms', '5:10ms'];
 const keys = 1_000;
 
+interface Request {
+  readonly name: string;
+  readonly load: string;
+  /** Puts a second that run beside it. */
+  readonly putsBeside: number;
+}
+
+const requests: readonly Request[] = [
+  { name: 'put', load: 'put:1', putsBeside: 0 },
+  { name: 'get', load: 'get:1', putsBeside: 0 },
+  { name: 'get beside writes', load: 'get:1', putsBeside: 100 },
+  { name: 'serializable get beside writes', load: 'serializable:1', putsBeside: 100 },
+];
+
 export async function network(settings: Settings): Promise<void> {
   const { name } = baselineOf(settings);
-  const columnsOf = (load: string): string[] => [`${load}, ms: KeychainDB / ${name}`, 'ratio'];
   printTable('Latency over a network', [
     'servers',
     'one-way delay',
-    ...['get', 'put'].flatMap(columnsOf),
+    'request',
+    `ms: KeychainDB / ${name}`,
+    'ratio',
   ]);
   let clusters: Pair<Lab> | undefined;
   for (const row of chosen(networkRows, settings.rows)) {
@@ -35,13 +50,16 @@ export async function network(settings: Settings): Promise<void> {
     await attempt(row, async () => {
       if (clusters?.[0].processes.length !== count) clusters = await warmPair(count, settings);
       for (const cluster of clusters) await delay(cluster, delayMs, settings);
-      const put = await latencies(clusters, 'put:1', settings);
-      const get = await latencies(clusters, 'get:1', {
-        ...settings,
-        seconds: settings.seconds / 3,
-      });
-      const cells = [get, put].flatMap(({ medians, spread }) => [medians.join(' / '), spread]);
-      printRow([serversText(count, settings), `${delayMs} ms`, ...cells]);
+      for (const request of requests) {
+        const { medians, spread } = await latencies(clusters, request, settings);
+        printRow([
+          serversText(count, settings),
+          `${delayMs} ms`,
+          request.name,
+          medians.join(' / '),
+          spread,
+        ]);
+      }
     });
   }
 }
@@ -122,11 +140,15 @@ async function warmPair(count: number, settings: Settings): Promise<Pair<Lab>> {
 /** The client asks the servers in turn. Each has a latency of its own, so a median would show only one of them. */
 async function latencies(
   clusters: Pair<Lab>,
-  load: string,
+  { load, putsBeside }: Request,
   { rounds, seconds }: Settings,
 ): Promise<Comparison> {
   const means = await alternate(clusters, rounds, async (cluster) => {
-    const { perSecond } = await goClient(cluster, { load, keys, seconds });
+    const { perSecond } = await goClient(
+      cluster,
+      { load, keys, seconds },
+      { 'puts-beside': putsBeside },
+    );
     return { ms: 1_000 / perSecond };
   });
   return compare(means, 'ms');

@@ -26,6 +26,7 @@ const goals: Readonly<Record<string, number>> = {
   'cold-update:1': 0.55,
   'get:128': 2.8,
   'get:1': 2,
+  'mixed:128': 2,
   'page:4': 2.5,
   'count:4': 10,
   'list:1': 1.2,

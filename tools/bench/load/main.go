@@ -23,7 +23,7 @@ import (
 
 var (
 	endpoints = flag.String("endpoints", "", "host:port,…")
-	work      = flag.String("work", "get", "fill, check, get, put, update, watched, page, count, list, keepalive or delete")
+	work      = flag.String("work", "get", "fill, check, get, serializable, mixed, put, update, watched, page, count, list, keepalive or delete")
 	inFlight  = flag.Int("in-flight", 16, "requests at a time")
 	keys      = flag.Int("keys", 20000, "keys that fill writes, and the others expect")
 	size      = flag.Int("bytes", 2000, "of a value")
@@ -31,6 +31,7 @@ var (
 	first     = flag.Int("first", 0, "number of the first key that fill writes")
 	batch     = flag.Int("batch", 1, "keys in each transaction of fill; 1: plain puts")
 	pass      = flag.Int("pass", 0, "chooses the values that fill writes, and check expects")
+	beside    = flag.Float64("puts-beside", 0, "puts a second that run beside the load, and are not counted")
 	ca        = flag.String("ca", "", "CA of the servers: connect with TLS")
 	cert      = flag.String("cert", "", "certificate of the client")
 	certKey   = flag.String("key", "", "its key")
@@ -41,6 +42,8 @@ var (
 	filled atomic.Int64
 	// The namespaces that check has taken.
 	checked atomic.Int64
+	// The highest revision in a header that mixed has seen.
+	newest atomic.Int64
 )
 
 const (
@@ -51,6 +54,8 @@ const (
 	namespaces  = 100
 	// Each worker of update has so many keys of its own.
 	updatedKeys = 50
+	// The share of puts in mixed.
+	putShare = 0.05
 )
 
 func key(i int) string { return fmt.Sprintf("%sns-%03d/pod-%08d", prefix, i%namespaces, i) }
@@ -89,6 +94,12 @@ func requestOf(c *etcd.Client, worker int) func() bool {
 		return func() bool { return check(c) }
 	case "get":
 		return always(func() { expect(len(must(c.Get(ctx, key(rand.Intn(*keys)))).Kvs) == 1, "a key is missing") })
+	case "serializable":
+		return always(func() {
+			expect(len(must(c.Get(ctx, key(rand.Intn(*keys)), etcd.WithSerializable())).Kvs) == 1, "a key is missing")
+		})
+	case "mixed":
+		return always(func() { getOrPut(c) })
 	case "put":
 		return always(func() { must(c.Put(ctx, key(rand.Intn(*keys)), value())) })
 	case "update", "watched":
@@ -121,6 +132,31 @@ func requestOf(c *etcd.Client, worker int) func() bool {
 	}
 	log.Fatalf("there is no work %q", *work)
 	return nil
+}
+
+// getOrPut checks that no header names an older revision than any worker had seen before the request.
+func getOrPut(c *etcd.Client) {
+	seen := newest.Load()
+	var revision int64
+	if rand.Float64() < putShare {
+		revision = must(c.Put(ctx, key(rand.Intn(*keys)), value())).Header.Revision
+	} else {
+		r := must(c.Get(ctx, key(rand.Intn(*keys))))
+		expect(len(r.Kvs) == 1, "a key is missing")
+		revision = r.Header.Revision
+	}
+	expect(revision >= seen, "a header names an old revision")
+	for seen < revision && !newest.CompareAndSwap(seen, revision) {
+		seen = newest.Load()
+	}
+}
+
+// putBeside sends puts at random times, however long each one takes.
+func putBeside(c *etcd.Client) {
+	for {
+		time.Sleep(time.Duration(rand.ExpFloat64() / *beside * float64(time.Second)))
+		go func() { must(c.Put(ctx, key(rand.Intn(*keys)), value())) }()
+	}
 }
 
 // fill writes the next batch of keys. It returns false if none is left.
@@ -246,6 +282,9 @@ func main() {
 	var requests []func() bool
 	for w := range *inFlight {
 		requests = append(requests, requestOf(clients[w%clientCount], w))
+	}
+	if *beside > 0 {
+		go putBeside(clients[0])
 	}
 	fmt.Println("ready")
 	start := time.Now()
