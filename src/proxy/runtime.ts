@@ -291,8 +291,6 @@ class RunningProxy implements ProxyHandle {
     const { operation } = asked;
     if (this.#options.readNear === undefined || this.#closing !== undefined) return false;
     if (!isKeyRead(operation) || !goesNear(this.state, operation)) return false;
-    // The spans of a recorded read are made on its way through the cores.
-    if (this.#tracing?.wouldRecord(asked) === true) return false;
     return validateOperation(asked, this.#options.limits) === undefined;
   }
 

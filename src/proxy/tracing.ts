@@ -105,7 +105,6 @@ export class ProxyTracing {
   /** For failed or slow writes. Keeping one costs a call to every member: more would keep an overloaded cluster slow. */
   readonly #notes = new LineLimit();
   readonly #failedReads = new LineLimit();
-  #isNextSampled: boolean | undefined;
   /** The newest changes of the chain, and when they arrived. */
   #changes: readonly { readonly view: View; readonly at: number }[] = [];
 
@@ -126,9 +125,7 @@ export class ProxyTracing {
    */
   begin(operation: Operation): Operation {
     const { trace } = operation;
-    const isRecorded = this.wouldRecord(operation);
-    if (trace.byteLength === 0) this.#isNextSampled = undefined;
-    if (!isRecorded) {
+    if (!this.#isRecorded(trace)) {
       if (!isSampled(trace)) return operation;
       return { ...operation, trace: contextOf(traceIdOf(trace), parentIdOf(trace), false) };
     }
@@ -137,13 +134,11 @@ export class ProxyTracing {
     return { ...operation, trace: contextOf(traceId, this.#ids.spanId(), true) };
   }
 
-  /** Would `begin` record this operation? The lot is drawn once for each `begin`, however often this is asked. */
-  wouldRecord({ trace }: Operation): boolean {
+  #isRecorded(trace: Uint8Array): boolean {
     const { ratio, followsCaller } = this.#telemetry.sampler;
     if (trace.byteLength > 0)
       return followsCaller ? isSampled(trace) : isWithinRatio(traceIdOf(trace), ratio);
-    this.#isNextSampled ??= ratio === 1 || (ratio > 0 && this.#random.float() < ratio);
-    return this.#isNextSampled;
+    return ratio === 1 || (ratio > 0 && this.#random.float() < ratio);
   }
 
   /** Follows the attempts of operations, from the first sampled one on: a proxy that traces nothing pays nothing. */

@@ -309,7 +309,7 @@ t.test('the trace of a read shows a query to the tail only if the tail was asked
   for (let turn = 0; turn < 5; turn += 1) await settled();
   answerQueries(node.state.ledger.last.index);
   t.equal((await dirty).result?.$case, 'get');
-  t.same(names(), ['chain.read', 'chain.tail_query'], 'a staged version answered it');
+  t.same(names(), ['chain.read', 'chain.tail_query'], 'it waited for the tail');
   await node.close();
 });
 

@@ -369,6 +369,7 @@ t.test('if no node answers, only an open cluster takes a stranger for an operato
 async function startBesideA(ratio = 0, draws: number[] = []) {
   const called: Operation[] = [];
   const counted: string[] = [];
+  const spans: string[] = [];
   const fake = startFake({
     near: { id: 'a', address: 'a:1' },
     readNear: (operation) => {
@@ -379,7 +380,7 @@ async function startBesideA(ratio = 0, draws: number[] = []) {
     telemetry: {
       meter: new RequestMeter(),
       own: { service: 'keychaindb-proxy', instance: 'proxy-1' },
-      sink: { record: () => undefined },
+      sink: { record: ({ name }) => void spans.push(name) },
       sampler: { ratio, followsCaller: true },
       slowMs: 500,
       contentBytes: 0,
@@ -393,7 +394,7 @@ async function startBesideA(ratio = 0, draws: number[] = []) {
   for (const id of 'ab') greet(fake, id);
   await settled();
   const isNow = (operation: Operation): boolean => fake.proxy.executeNow(operation) !== undefined;
-  return { ...fake, called, counted, isNow };
+  return { ...fake, called, counted, spans, isNow };
 }
 
 t.test(
@@ -414,10 +415,6 @@ t.test('all other operations take the way through the core', async (t) => {
   t.notOk(isNow(putOf('k', 'v')));
   t.notOk(isNow(getOf('k', 'b')), 'it names another node');
   t.notOk(isNow(getOf('k'.repeat(17))), 'it is invalid');
-  t.notOk(
-    isNow({ ...getOf('k'), trace: contextOf('ab'.repeat(16), 'cd'.repeat(8), true) }),
-    'it is recorded',
-  );
   t.same(called, []);
   t.ok(isNow(getOf('k', 'a')));
   views.to('c1:1').handler.message({ ...viewOf(2, ['a']), minCopies: 2 });
@@ -430,16 +427,12 @@ t.test('all other operations take the way through the core', async (t) => {
   t.notOk(closing.isNow(getOf('k')));
 });
 
-t.test('reads at once are sampled at the same ratio as others', async (t) => {
+t.test('a sampled read is answered at once, too, and has one span', async (t) => {
   const draws: number[] = [];
-  const fake = await startBesideA(0.1, draws);
+  const { isNow, spans } = await startBesideA(0.1, draws);
   draws.push(0.9, 0.05, 0.9);
-  t.same(
-    [1, 2, 3].map(() => fake.isNow(getOf('k'))),
-    [true, false, false],
-  );
-  void fake.proxy.execute(getOf('k'));
-  await settled();
-  t.equal(newest(fake, 'a')[0]?.trace.length, 25, 'the lot of the second read was kept');
-  t.ok(fake.isNow(getOf('k')));
+  t.ok([1, 2, 3].every(() => isNow(getOf('k'))));
+  t.same(spans, ['keychaindb.v1.KV/Get']);
+  t.ok(isNow({ ...getOf('k'), trace: contextOf('ab'.repeat(16), 'cd'.repeat(8), true) }));
+  t.equal(spans.length, 2, 'its caller has sampled it');
 });
