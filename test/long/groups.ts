@@ -50,7 +50,14 @@ export const groups: Readonly<Record<string, readonly string[]>> = {
     'memory-limit',
     'missing-engine',
   ],
-  upgrade: ['upgrade', 'upgrade-at-rest', 'upgrade-quotas', 'upgrade-to-servers', 'demo-reopened'],
+  upgrade: [
+    'upgrade',
+    'upgrade-at-rest',
+    'upgrade-quotas',
+    'upgrade-to-servers',
+    'upgrade-users',
+    'demo-reopened',
+  ],
   clients: [
     'fuzz',
     'example-service',

@@ -1,4 +1,5 @@
 import type { ChannelOptions } from '@grpc/grpc-js';
+import type { ClusterKey } from '../../base/cluster-key.js';
 import type { KeychainError } from '../../base/errors.js';
 import type { Resolve } from '../../rpc/address-book.js';
 import type { Handshake } from '../../rpc/handshake.js';
@@ -30,9 +31,14 @@ export class Connections {
     this.#keys = keys;
   }
 
+  /** Undefined: the next connection to this address has no cluster key. */
+  keyFor(address: string): ClusterKey | undefined {
+    return this.#keys?.keyFor(address);
+  }
+
   /** Undefined: the next connection to this address has no TLS. */
   connectorFor(address: string): Connector | undefined {
-    const key = this.#keys?.keyFor(address);
+    const key = this.keyFor(address);
     if (key === undefined) return this.connector;
     return keyedConnector(key, () => this.#keys?.missed$.next({ address }), this.connector);
   }

@@ -23,6 +23,8 @@ import { tcpProber } from './probe.js';
 
 /** The connection for the unary calls to one address. */
 interface Kept {
+  /** The cluster key with which it is made. */
+  readonly secret: string | undefined;
   readonly client: Client;
   /** Milliseconds since 1970 at which it began to connect; undefined while it is known to be connected. */
   connectingSince: number | undefined;
@@ -107,6 +109,10 @@ export class SocketNetwork implements Network {
   async #connected(address: string, deadline: Date): Promise<Kept> {
     const { connector, handshake } = this.streams;
     const dialed = this.streams.dialedFor(address);
+    // The other end would refuse the first call on a connection from before the cluster closed.
+    const former = this.#kept.get(address);
+    if (former !== undefined && former.secret !== this.streams.keyFor(address)?.secret)
+      this.#drop(address, former);
     // grpc-js would not tell that the name is the cause.
     const isNew = handshake !== undefined && !this.#kept.has(address);
     if (isNew && isIP(addressOf(dialed).host) === 0 && !(await this.#resolves(dialed, deadline)))
@@ -115,6 +121,7 @@ export class SocketNetwork implements Network {
       throw new TransportError(address, 'this process is shutting down', false);
     const { target, options } = this.streams.targetFor(address);
     const kept = this.#kept.get(address) ?? {
+      secret: this.streams.keyFor(address)?.secret,
       client: new Client(target, credentialsOf(this.streams.connectorFor(address)), {
         ...clientOptions,
         ...newConnection,
