@@ -36,28 +36,25 @@ t.test('a large young generation may grow only while its collections are costly'
   t.equal(after(5, 16), '2');
 });
 
-t.test('much garbage is worth a full collection, at most once in 5 s', async (t) => {
-  const wants = (heapMb: number, garbageMb: number, now: number): boolean => {
-    const policy = new HeapPolicy();
-    const use = { heapBytes: heapMb << 20, bufferBytes: 0, freeBytes: 2 ** 33 };
-    policy.collectedAll(0);
-    policy.wantsFull(use, 0);
-    return policy.wantsFull({ ...use, bufferBytes: garbageMb << 20 }, now);
-  };
-  t.ok(wants(40, 30, 6_000));
-  t.notOk(wants(40, 20, 6_000), 'little garbage');
-  t.notOk(wants(40, 30, 4_000), 'too soon');
-  t.notOk(wants(400, 100, 6_000), 'a large heap');
+t.test('in a pause, much garbage is worth a full collection', async (t) => {
+  const isWorth = (policy: HeapPolicy, heapMb: number, ...bufferMbs: number[]): boolean[] =>
+    bufferMbs.map((mb) =>
+      policy.isWorthCollecting({ heapBytes: heapMb << 20, bufferBytes: mb << 20 }),
+    );
+  t.same(isWorth(new HeapPolicy(), 40, 30, 10, 20, 25, 30), [false, false, false, true, false]);
+  t.same(isWorth(new HeapPolicy(), 400, 10, 100), [false, false], 'a large heap');
+  const policy = new HeapPolicy();
+  for (const now of [0, 1_000]) policy.collectedAll(now);
+  isWorth(policy, 40, 0, 20);
+  policy.collectedAll(2_000);
+  t.match(policy.flags, [/=1$/, /=50$/], 'such a collection is no sign of a busy process');
 });
 
 t.test('garbage may take only half of the free memory', async (t) => {
   const policy = new HeapPolicy();
   for (const now of [0, 1_000]) policy.collectedAll(now);
   const after = (bufferMb: number, freeMb: number) => [
-    policy.wantsFull(
-      { heapBytes: 50 << 20, bufferBytes: bufferMb << 20, freeBytes: freeMb << 20 },
-      2_000,
-    ),
+    policy.isCrowded({ heapBytes: 50 << 20, bufferBytes: bufferMb << 20 }, freeMb << 20),
     policy.flags[1]?.split('=')[1],
   ];
   t.same(after(0, 1_000), [false, '200']);
@@ -142,7 +139,7 @@ t.test(
 t.test('while V8 marks, only a lack of memory is a reason to collect', async (t) => {
   const policy = new HeapPolicy();
   const isCrowded = (bufferMb: number): boolean =>
-    policy.wantsFull({ heapBytes: 50 << 20, bufferBytes: bufferMb << 20, freeBytes: 60 << 20 }, 0);
+    policy.isCrowded({ heapBytes: 50 << 20, bufferBytes: bufferMb << 20 }, 60 << 20);
   t.same([isCrowded(0), isCrowded(40)], [false, true]);
   policy.beganMarking();
   t.notOk(isCrowded(40 + 64), 'the buffer that has started the collection starts no other');

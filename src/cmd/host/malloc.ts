@@ -10,20 +10,18 @@ const thresholds = {
   MALLOC_MMAP_THRESHOLD_: { parameter: -3, bytes: 2 << 20 },
   MALLOC_TRIM_THRESHOLD_: { parameter: -1, bytes: 4 << 20 },
 } as const;
-const trimEveryMs = 2_000;
 
 const signatures = {
   malloc_trim: { arguments: ['u64'], return: 'i32' },
   mallopt: { arguments: ['i32', 'i32'], return: 'i32' },
 } as const;
 
-/** Makes a server give free memory back to the kernel. */
-export function returnFreeMemory(): void {
+/** Fixes the thresholds. Returns a function that gives all free memory back to the kernel. */
+export function tuneMalloc(): () => void {
   const glibc = openGlibc();
-  if (glibc === undefined) return;
   for (const [variable, { parameter, bytes }] of Object.entries(thresholds))
-    if (process.env[variable] === undefined) glibc.mallopt(parameter, bytes);
-  setInterval(() => glibc.malloc_trim(0n), trimEveryMs).unref();
+    if (process.env[variable] === undefined) glibc?.mallopt(parameter, bytes);
+  return () => void glibc?.malloc_trim(0n);
 }
 
 /** Undefined: there is another C library, or Node may not call it. */

@@ -1,4 +1,4 @@
-import { constants, PerformanceObserver, performance } from 'node:perf_hooks';
+import { constants, PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { freeMemoryBytes, systemUsage } from '../../base/process-usage.js';
@@ -14,7 +14,7 @@ import { freeMemoryBytes, systemUsage } from '../../base/process-usage.js';
  * long as it keeps growing, and collect only the young generation, earlier.
  *
  * Other buffers live long enough to grow old, such as the pools of small ones. V8 would keep 64 MB of them after their death, so we
- * start a full collection earlier.
+ * start a full collection when the process has time to spare.
  *
  * All of this gives way to the memory limit. Garbage may take only half of the memory that is still free.
  */
@@ -39,10 +39,9 @@ const calmGapMs = 60_000;
 const newBufferBytesMax = 12 << 20;
 const pollMs = 20;
 const quietPollsMax = 50;
-/** So much garbage is worth a full collection, if it is also this share of the heap, and the last one is so many milliseconds ago. */
-const worthBytes = 24 << 20;
-const worthShare = 1 / 3;
-const fullGapMs = 5_000;
+/** In a pause, so much garbage is worth a full collection, if it is also this share of the heap. */
+const worthBytes = 12 << 20;
+const worthShare = 1 / 4;
 /** V8 starts a full collection when buffers have grown by more than this. */
 const pressureBytes = 64 << 20;
 
@@ -53,8 +52,6 @@ const garbageBytesMin = 8 << 20;
 interface HeapUse {
   readonly heapBytes: number;
   readonly bufferBytes: number;
-  /** The limit less the memory that the process holds. */
-  readonly freeBytes: number;
 }
 
 export class HeapPolicy {
@@ -111,20 +108,32 @@ export class HeapPolicy {
     this.#leastBytes = Number.POSITIVE_INFINITY;
   }
 
-  /** Takes the sizes after each collection. True: the caller should start a full one, because there is too much garbage. */
-  wantsFull({ heapBytes, bufferBytes, freeBytes }: HeapUse, now: number): boolean {
-    const steps = Math.floor((100 * freeBytes) / 2 / heapBytes / leastPercent);
+  /**
+   * Takes the sizes after each collection. True: the caller should start a full one, because garbage threatens the memory limit.
+   * @param freeBytes the limit less the memory that the process holds
+   */
+  isCrowded(use: HeapUse, freeBytes: number): boolean {
+    const steps = Math.floor((100 * freeBytes) / 2 / use.heapBytes / leastPercent);
     this.#fittingPercent = leastPercent * Math.max(1, steps);
+    const bytesMax = Math.max(garbageBytesMin, use.heapBytes / leastPercent, freeBytes / 2);
+    return this.#isToCollect(use, bytesMax, freeBytes);
+  }
+
+  /** Takes the sizes while the process has time to spare. True: the caller should start a full collection. */
+  isWorthCollecting(use: HeapUse): boolean {
+    const bytesMax = Math.max(worthBytes, worthShare * use.heapBytes);
+    const isWorth = this.#isToCollect(use, bytesMax, Number.POSITIVE_INFINITY);
+    // Such a collection must not make the process look busy.
+    if (isWorth) this.#fullAt = Number.NEGATIVE_INFINITY;
+    return isWorth;
+  }
+
+  #isToCollect({ heapBytes, bufferBytes }: HeapUse, bytesMax: number, freeBytes: number): boolean {
     const bytes = heapBytes + bufferBytes;
     this.#leastBytes = Math.min(this.#leastBytes, bytes);
-    const grownBytes = bytes - this.#leastBytes;
-    const isCrowded =
-      grownBytes > Math.max(garbageBytesMin, heapBytes / leastPercent, freeBytes / 2);
-    const isWorth =
-      grownBytes > Math.max(worthBytes, worthShare * heapBytes) && now - this.#fullAt > fullGapMs;
-    const isWanted = (isCrowded || isWorth) && this.mayCollect(freeBytes);
-    if (isWanted) this.#leastBytes = bytes;
-    return isWanted;
+    const isSo = bytes - this.#leastBytes > bytesMax && this.mayCollect(freeBytes);
+    if (isSo) this.#leastBytes = bytes;
+    return isSo;
   }
 }
 
@@ -188,7 +197,13 @@ function semiSpaceBytes(): number {
   return (space?.space_used_size ?? 0) + (space?.space_available_size ?? 0);
 }
 
-export function sizeHeapByWork(): void {
+function heapUse(): HeapUse {
+  const { used_heap_size: heapBytes, external_memory: bufferBytes } = getHeapStatistics();
+  return { heapBytes, bufferBytes };
+}
+
+/** Returns a function to call while the process has time to spare. */
+export function sizeHeapByWork(): () => void {
   const policy = new HeapPolicy();
   const pollBuffers = bufferCollector(policy);
   let applied: readonly string[] = [];
@@ -208,10 +223,11 @@ export function sizeHeapByWork(): void {
       policy.collectedAll(entry.startTime);
       pollBuffers();
     }
-    const { used_heap_size: heapBytes, external_memory: bufferBytes } = getHeapStatistics();
-    const freeBytes = freeMemoryBytes(systemUsage);
-    const wantsFull = policy.wantsFull({ heapBytes, bufferBytes, freeBytes }, performance.now());
+    const isCrowded = policy.isCrowded(heapUse(), freeMemoryBytes(systemUsage));
     apply();
-    if (wantsFull) startFullCollection();
+    if (isCrowded) startFullCollection();
   }).observe({ entryTypes: ['gc'] });
+  return () => {
+    if (policy.isWorthCollecting(heapUse())) startFullCollection();
+  };
 }
