@@ -269,7 +269,11 @@ export class SimCluster {
 
   /** `member add`. A refusal is ignored. */
   addMember(operator: Operator, { id, address }: Machine, spare: boolean): void {
-    if (this.isInstalling({ id })) return;
+    // A promotion returns only when the member serves, so whoever has drained it must add it again.
+    const isDrained = this.ghost.decided?.others.some(
+      (m) => m.id === id && m.drained && !m.learner,
+    );
+    if (this.isInstalling({ id }) && !isDrained) return;
     this.histories.newest.changes.asksToAdd(id);
     operator.addMember({ id, address, spare, expectedEpoch: 0 }, 1_000).catch(() => undefined);
   }
