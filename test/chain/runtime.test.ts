@@ -7,6 +7,7 @@ import { type NodeOptions, startNode } from '../../src/chain/runtime.js';
 import { unstoredEntriesMax } from '../../src/chain/store/node-log.js';
 import { watermarkKey } from '../../src/chain/store/node-store.js';
 import { NodeMeter } from '../../src/chain/telemetry/meter.js';
+import { Standby, StandbyMode } from '../../src/gen/keychaindb/v1/auth.js';
 import type { FollowDown, FollowUp, PeerMessage } from '../../src/gen/keychaindb/v1/chain.js';
 import type {
   CoordinatorPush,
@@ -398,6 +399,24 @@ t.test('R4, R14, R21: a read that must wait is not answered at once', async (t) 
     ['later', 'later'],
     'the read lease has expired since the last tick',
   );
+  await node.close();
+});
+
+t.test('a get that has shared a wait is refused as any strong read', async (t) => {
+  const { node } = await loneB();
+  const after = (): string => wordNow(node.readNow(getWith({ withRevision: true }), 3));
+  const { ledger } = node.state;
+  const { users } = ledger;
+  t.equal(after(), 'get 3');
+  ledger.users = {
+    ...users,
+    standby: { ...Standby.decode(Buffer.of()), mode: StandbyMode.FOLLOWING },
+  };
+  t.equal(wordNow(node.readNow(newest)), 'getRevision 3', 'a standby names its revision');
+  t.equal(after(), 'dirty', 'but its keys may be behind those of etcd');
+  ledger.users = usersAfter(addUser('root'), grantRole('root', 'root'), enable);
+  t.equal(after(), 'dirty', 'the caller has not logged in');
+  ledger.users = users;
   await node.close();
 });
 

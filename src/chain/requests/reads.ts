@@ -14,7 +14,7 @@ import { hasDoubts, partOfBackup } from '../protocol/divergence/doubts.js';
 import type { Effect } from '../protocol/inputs.js';
 import { parkedReadsMax } from '../protocol/limits.js';
 import type { LeaseRequest, ReadRequest, Token } from '../protocol/messages.js';
-import { oldestReadable, revisionNow } from '../protocol/reads/read.js';
+import { oldestReadable, revisionAfter, revisionNow } from '../protocol/reads/read.js';
 import { isConfirmed, isUpToDate, nextTicket } from '../protocol/reads/replica-reads.js';
 import { originOfRevision, revisionAtTime } from '../store/entry-of-revision.js';
 import { DecisionState, StoredState } from '../store/stored-state.js';
@@ -67,19 +67,14 @@ export class Reads {
     newest?: number,
   ): Answer | KeychainError | 'dirty' | undefined {
     const { state, versions } = this.#parts;
-    const { committedRevision } = state.ledger;
     const asked = request.operation as AskedRead;
     const plan = operationOf(asked).plan(asked.value);
-    if (plan.type !== 'key' || hasDoubts(state) || committedRevision < (newest ?? 0))
-      return undefined;
+    if (plan.type !== 'key' || hasDoubts(state)) return undefined;
     const claim = this.#claimOf(asked, request.token);
     const read = plannedRead(asked, plan, { token: 0, deadline: now, claim, ticket: undefined });
-    const revision = revisionNow(
-      state,
-      newest === undefined ? read : { ...read, isLocal: true },
-      now,
-    );
-    const at = revision ?? committedRevision;
+    const revision =
+      newest === undefined ? revisionNow(state, read, now) : revisionAfter(state, read, newest);
+    const at = revision ?? state.ledger.committedRevision;
     if (this.#whyUnreadable(read, at) !== undefined) return undefined;
     const stored = versions.index.find(read.key ?? toMapKey(plan.key), at);
     const bytesMax = Math.min(request.valueBytesMax ?? cheapBytesMax, cheapBytesMax);

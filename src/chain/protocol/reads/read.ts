@@ -69,6 +69,20 @@ export function revisionNow(state: NodeState, read: ReadRequest, now: number): n
   return verdict === 'show' ? revisionOf(state.ledger, read) : undefined;
 }
 
+/**
+ * R21: the same for a read of the newest state that has shared the wait of another. That one began after this one had arrived, and this
+ * node has answered it at the revision `newest`. So the node has every write and every change of rights that this read must see.
+ */
+export function revisionAfter(
+  state: NodeState,
+  read: ReadRequest,
+  newest: number,
+): number | undefined {
+  const { committedRevision } = state.ledger;
+  const isShown = committedRevision >= newest && showOrRefuse(state, read) === 'show';
+  return isShown ? committedRevision : undefined;
+}
+
 /** The one rule for all reads. @param through the newest entry that may have been committed when the read arrived */
 function verdictOn(
   state: NodeState,
@@ -78,12 +92,14 @@ function verdictOn(
   const refusal = read.isLocal ? whyNoState(state, read) : whyNotServing(state, read);
   if (refusal !== undefined) return refusal;
   if (!read.isLocal && !isAnswerable(state, read, through)) return 'wait';
-  return (
-    whyNotPermitted(state, read.claim) ??
-    whyStale(state, read) ??
-    whyNoRevision(state, read) ??
-    'show'
-  );
+  return showOrRefuse(state, read);
+}
+
+/** For a read that need not wait any longer. */
+function showOrRefuse(state: NodeState, read: ReadRequest): 'show' | Refusal {
+  const refusal =
+    whyNotPermitted(state, read.claim) ?? whyStale(state, read) ?? whyNoRevision(state, read);
+  return refusal ?? 'show';
 }
 
 function whyNotServing(state: NodeState, { ticket }: ReadRequest): Refusal | undefined {
