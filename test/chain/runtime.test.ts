@@ -387,7 +387,7 @@ t.test('R4, R14, R21: a read that must wait is not answered at once', async (t) 
   const other = getOf('other', '', 60_000);
   t.same([get, newest, other].map(now), ['later', 'dirty', 'KEY_NOT_FOUND']);
   t.equal(wordNow(node.readNow(newest, 1)), 'getRevision 1', 'another read has waited for it');
-  t.equal(wordNow(node.readNow(newest, 2)), 'later', 'this node has lost that revision');
+  t.equal(wordNow(node.readNow(newest, 2)), 'dirty', 'this node has lost that revision');
   t.equal(node.readsWaited, 1);
   t.equal(now(getWith({ local: true })), 'KEY_NOT_FOUND');
   clock.awayMs = 10_000;

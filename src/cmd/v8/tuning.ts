@@ -1,5 +1,5 @@
-import { tuneMalloc } from '../host/malloc.js';
 import { setV8Flags, sizeHeapByWork } from './heap.js';
+import { tuneMalloc } from './malloc.js';
 
 /* All tuning of V8 and malloc at run time. KEYCHAINDB_V8_TUNING=off leaves it out, as for a Node on which it does harm. */
 

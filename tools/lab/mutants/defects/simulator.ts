@@ -165,8 +165,8 @@ export const simulated: readonly Mutant[] = [
     edits: [
       {
         file: 'api/etcd/txn.ts',
-        find: '{ header: call.header(revision), succeeded, responses };',
-        put: '{ header: call.header(revision), succeeded: true, responses };',
+        find: '{ header: headerOf(call, revision, how), succeeded, responses };',
+        put: '{ header: headerOf(call, revision, how), succeeded: true, responses };',
       },
     ],
   },
