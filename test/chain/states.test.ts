@@ -18,7 +18,7 @@ t.test('every node shows the newest state', async (t) => {
 
 t.test('a state waits for the entries that were on their way when it was asked for', async (t) => {
   const c = chainOf('a b c');
-  c.hold = tellsCommit;
+  c.hold = (p) => tellsCommit(p) || p.text === 'watermarkAnswer';
   const write = c.put('a', 'x', '1');
   t.equal(c.stateOf(c.ask('c')), 2, 'the tail has committed the entry');
   const asked = c.ask('a');

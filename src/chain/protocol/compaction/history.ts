@@ -29,14 +29,6 @@ export function historyFromAfter({ historyFrom, staged }: Ledger): number {
   return newest;
 }
 
-/**
- * R27: the members that were given up may have shown revisions that this chain lacks. Is the entry that makes these numbers unusable still to
- * be committed?
- */
-export function awaitsLossEntry({ active, ledger }: NodeState): boolean {
-  return ledger.watermark.generation < (active?.recoveredEpoch ?? 0);
-}
-
 /** The first entry of a head after a recovery that gave up entries (R27). Call this before the head takes any write. */
 export function markLoss(turn: Turn, active: View): void {
   const { ledger, lastTick, self } = turn.state;

@@ -1,12 +1,13 @@
 import type { Member } from '../../../gen/keychaindb/v1/coordinator.js';
 import { isTail, memberOf, type Name, sameName, servesIn, tailOf } from '../../../model/view.js';
 import { type Ledger, stagedVersionsOf } from '../../ledger/ledger.js';
-import { awaitsLossEntry, historyFromAfter } from '../compaction/history.js';
+import { historyFromAfter } from '../compaction/history.js';
 import { parkedReadsMax } from '../limits.js';
 import type { ReadRequest, Refusal } from '../messages.js';
 import type { NodeState, WaitingRead } from '../state.js';
 import type { Turn } from '../turn.js';
 import { whyNotPermitted, whyStandby } from '../writes/permission.js';
+import { awaitsLossEntry } from './loss.js';
 import { hasReadLease } from './read-lease.js';
 import { answerReplicas, confirmTickets, isConfirmed, newestCommittable } from './replica-reads.js';
 

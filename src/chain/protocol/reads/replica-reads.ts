@@ -4,6 +4,7 @@ import { holds } from '../../ledger/epoch-ranges.js';
 import type { NodeState, Replica, ReplicaQuery } from '../state.js';
 import type { Turn } from '../turn.js';
 import { nearestFirst } from '../views.js';
+import { awaitsLossEntry } from './loss.js';
 import { hasReadLease } from './read-lease.js';
 
 /*
@@ -58,6 +59,8 @@ export function newestCommittable(
   const { ledger } = state;
   if (isConfirmed(state, ticket)) return ledger.watermark.index;
   if (!hasReadLease(state, now)) return undefined;
+  // R27: clients may know later revisions, from the members that were given up.
+  if (!state.authority && awaitsLossEntry(state)) return ledger.last.index;
   // The tail with authority knows what is committed. It commits no entry before this node has said that it is on its disk (R11).
   return (state.authority ? ledger.watermark : ledger.synced).index;
 }
