@@ -146,6 +146,8 @@ story(
     await world.written(30);
     await world.clients.stop();
     world.clients.abandon();
+    // Otherwise the last chunk may be on its way when the first one arrives.
+    world.slowCopies.add('s3');
     world.start(s3);
     await world.until('the transfer begins', () => s3.node?.state.incomplete === true, {
       everyMs: 0.2,
