@@ -100,7 +100,7 @@ class Sites {
       this.lists[name]?.map((each) => `${each}=${this.address(each, true)}`).join() ?? id;
     const words = line
       .replaceAll(/\$([A-Z]+)/g, (_, name) => listOf(name))
-      .replaceAll(/(\w+):7400/g, (_, host) => this.address(host))
+      .replaceAll(/(\w+):(7400|7100)/g, (_, host, port) => this.address(host, port === '7100'))
       .split(' ')
       .slice(1);
     if (words[0] === 'server') return this.start(id, words);
