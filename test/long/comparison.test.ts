@@ -32,7 +32,10 @@ t.test(
     const [page = ''] = documentAt('docs/performance.md').split('## Why reads are fast');
     t.match(printed, /on Node [\d.]+, beside etcd 3\.[\d.]+, on \d+ cores/);
     const withFigures = shapeOf(page).filter((row) => /\| (N|ratio) \|/.test(row));
-    t.same(shapeOf(printed).toSorted(), withFigures.toSorted());
+    // The page has only a sentence on the control.
+    const [tables = '', control = ''] = printed.split('### Control');
+    t.same(shapeOf(tables).toSorted(), withFigures.toSorted());
+    t.equal(shapeOf(control).length, 4);
   },
 );
 
