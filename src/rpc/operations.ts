@@ -31,8 +31,8 @@ import { fromOperationError } from './streams/operation-error.js';
 export type Edge = Call | 'grpc' | 'http' | 'session';
 
 /**
- * What the node in this process says to a read that is to end in this turn. Without a result the read must be sent to it as any other.
- * `dirty`: the value is at hand, but the node must first learn the newest revision.
+ * The answer of the node in this process to a read by a call. Without a result, the read takes the whole path.
+ * `dirty`: it may instead share the wait of another read for the newest revision.
  */
 export type NearResult = OperationResult | 'dirty' | undefined;
 

@@ -59,7 +59,7 @@ export class Reads {
    * small and in memory. Otherwise `take` must have the read, also to refuse it.
    * @param now read after the request was taken in (R4)
    * @param newest this node has named that revision in a strong read which began after this one had arrived (R21)
-   * @returns `dirty` if only the newest revision is missing
+   * @returns `dirty` if the value is at hand, and the read of the newest revision must wait or is refused
    */
   answerNow(
     request: Operation,
