@@ -3,7 +3,7 @@ import { until } from '../../tools/lab/base/until.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
 import { Operated } from '../support/operated.js';
 
-/* The life of one cluster, with one command line. The only other step is `member remove`. */
+/* The life of one cluster, with one command line. The only other steps are `member remove`, and `member add` for a removed server. */
 
 t.setTimeout(600_000);
 const lab = await Lab.plan();
@@ -42,7 +42,11 @@ t.test('3 → 5 → 3 → 1 → 3 servers, with the same names', async (t) => {
   let present = three;
   for (const next of [five, three, ['s1'], three]) {
     lab.list(next);
-    for (const id of next) if (!present.includes(id)) lab.start(id);
+    for (const id of next.filter((id) => !present.includes(id))) {
+      if (three.includes(id))
+        t.match(await cluster.run(['s1'], 'member', 'add', id, lab.peer(id)), { code: 0 });
+      lab.start(id);
+    }
     for (const id of present) if (!next.includes(id)) await cluster.retire(id, 's1');
     await cluster.isHealthy(t, next);
     present = next;
