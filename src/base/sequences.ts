@@ -52,8 +52,9 @@ export interface BatchRules<Item> {
 }
 
 /** A transaction of this size fits the default limits of both KeychainDB and etcd. */
-const batchItemsMax = 128;
-const batchBytesMax = 1 << 20;
+export function fitsOneBatch(items: number, bytes: number): boolean {
+  return items <= 128 && bytes <= 1 << 20;
+}
 
 /** Cuts writes into transactions. A larger item comes alone. If the source fails, the items before the failure still come. */
 export async function* batches<Item>(
@@ -65,7 +66,7 @@ export async function* batches<Item>(
   try {
     for await (const item of items) {
       const size = bytesOf(item);
-      const isFull = batch.length === batchItemsMax || bytes + size > batchBytesMax;
+      const isFull = !fitsOneBatch(batch.length + 1, bytes + size);
       if (batch.length > 0 && (isFull || conflicts?.(item, batch))) {
         yield batch;
         [batch, bytes] = [[], 0];

@@ -209,7 +209,21 @@ async function phaseOfVolume(plane: ControlPlane, name: string): Promise<string>
   return Object(await plane.call(`/api/v1/persistentvolumes/${name}`)).status.phase;
 }
 
-t.test('one undo brings back a namespace while the controllers run', withControllers, async (t) => {
+/** Resolves when its 3 Pods, its 3 volume claims and its ControllerRevision are gone, too. */
+async function deleteStatefulSet(plane: ControlPlane, namespace: string): Promise<void> {
+  await plane.call(`/apis/apps/v1/namespaces/${namespace}/statefulsets/db`, 'DELETE');
+  const paths = ['pods', 'persistentvolumeclaims'].map(
+    (kind) => `/api/v1/namespaces/${namespace}/${kind}`,
+  );
+  paths.push(`/apis/apps/v1/namespaces/${namespace}/controllerrevisions`);
+  const areGone = async () =>
+    (await Promise.all(paths.map((path) => plane.list(path))))
+      .flat()
+      .every(({ metadata }) => !metadata.name.includes('db-'));
+  await plane.until('the dependents are gone', areGone, 120_000);
+}
+
+t.test('undo brings back objects while the controllers run', withControllers, async (t) => {
   const dir = testDir(t);
   useArchiveKey(dir);
   const lab = await planArchived(join(dir, 'archive'), {
@@ -260,6 +274,12 @@ t.test('one undo brings back a namespace while the controllers run', withControl
     ...(/To write this: .*? (undo .*)/.exec(stderr)?.[1]?.split(' ') ?? []),
   );
   t.comment(applied.stderr);
+
+  // The namespace of these objects stays, so nothing keeps the controller from creating others.
+  const { revision: past } = await client.put('tick', '');
+  await deleteStatefulSet(plane, 'shop-2');
+  const inPlace = ['--namespace=shop-2', '--only-missing', `--to-revision=${past}`, '--apply'];
+  t.match((await runVerb('undo', ...inPlace, ...reach, '--timeout=60s')).stderr, /^8 restored$/m);
 
   const end = performance.now() + 60_000;
   const owner = { apiVersion: 'v1', kind: 'ConfigMap', name: 'absent', uid: 'absent' };

@@ -1,7 +1,15 @@
+import { assert } from '../../base/assert.js';
 import { compareKeys } from '../../base/key-order.js';
-import { atOnce, batches, mergeByKey, type Sequence } from '../../base/sequences.js';
+import {
+  atOnce,
+  type BatchRules,
+  batches,
+  fitsOneBatch,
+  mergeByKey,
+  type Sequence,
+} from '../../base/sequences.js';
 import { writeGuarded } from '../write-guarded.js';
-import { WriteOrder } from './write-order.js';
+import { type Family, type Order, WriteOrder } from './write-order.js';
 
 export interface KeyEntry {
   readonly key: Uint8Array;
@@ -85,12 +93,12 @@ export class Plan {
 
   /** What the user must do before the writes; undefined: nothing. */
   get warning(): string | undefined {
-    const { unordered, exposed } = this.#order;
+    const { unordered, exposed } = this.#order.finish();
     const stop = 'Stop every controller manager while you write them';
     if (unordered > 0)
       return `the owners of ${unordered.toLocaleString('en')} objects of Kubernetes are unknown, because they are encrypted or stored as YAML or CBOR. ${stop}, or its garbage collector deletes those whose owners come later`;
     if (exposed === 0) return undefined;
-    return `${exposed.toLocaleString('en')} objects of Kubernetes return with their owners to a namespace that exists. ${stop}, or the owners' controllers create new ones in their place, such as empty volume claims`;
+    return `${exposed.toLocaleString('en')} objects of Kubernetes return to a namespace that exists, and cannot be in one transaction with their owners. ${stop}, or the owners' controllers create new ones in their place, such as empty volume claims`;
   }
 
   /** @param show is called with each step, and awaited */
@@ -103,12 +111,8 @@ export class Plan {
    * @param all the result of `batches`, read to its end and kept. Each wave reads it again.
    */
   waves(all: Sequence<Batch>): readonly Sequence<Batch>[] {
-    const waves = this.#order.waves();
-    if (waves.length === 1) return [all];
-    async function* stepsIn(isInWave: (key: Uint8Array) => boolean): AsyncIterable<Step> {
-      for await (const batch of all) yield* batch.filter(({ key }) => isInWave(key));
-    }
-    return waves.map((isInWave) => batches(stepsIn(isInWave), { bytesOf: bytesOfStep }));
+    const order = this.#order.finish();
+    return order.isFree ? [all] : order.ranks.map((rank) => packed(groupsOf(all, order, rank)));
   }
 
   async *#writes(comparison: Comparison, show: (step: Step) => unknown): AsyncIterable<Step> {
@@ -116,10 +120,47 @@ export class Plan {
       this.counts[step.action] += 1;
       await show(step);
       if (step.action === 'skip') continue;
-      this.#order.add(step);
+      this.#order.add(step, bytesOfStep(step));
       yield { ...step, present: undefined };
     }
   }
+}
+
+/** The steps of one wave: each family in its order, and each other step alone. A family waits in memory for its last step. */
+async function* groupsOf(all: Sequence<Batch>, order: Order, rank: number): AsyncIterable<Batch> {
+  const waiting = new Map<Family, Step[]>();
+  for await (const batch of all) {
+    for (const step of batch) {
+      const place = order.placeOf(step.key);
+      if (place.rank !== rank) continue;
+      const { family } = place;
+      if (family === undefined) {
+        yield [step];
+        continue;
+      }
+      const steps = waiting.get(family) ?? [];
+      if (place.isOwner) steps.unshift(step);
+      else steps.push(step);
+      waiting.set(family, steps);
+      if (steps.length < family.length) continue;
+      waiting.delete(family);
+      yield steps;
+    }
+  }
+  assert(waiting.size === 0, 'every family of an undo is whole');
+}
+
+/** Fills transactions, and splits no group. */
+async function* packed(groups: Sequence<Batch>): AsyncIterable<Batch> {
+  const rules: BatchRules<Batch> = {
+    bytesOf: (group) => group.reduce((sum, step) => sum + bytesOfStep(step), 0),
+    conflicts: (group, batch) =>
+      !fitsOneBatch(
+        batch.reduce((sum, { length }) => sum + length, group.length),
+        0,
+      ),
+  };
+  for await (const batch of batches(groups, rules)) yield batch.flat();
 }
 
 /** No key has this revision, so a step that expects it is a conflict. */
@@ -157,8 +198,8 @@ export async function applyBatch(target: Target, batch: Batch): Promise<readonly
 }
 
 /**
- * Kubernetes' garbage collector remembers deleted owners, and learns of each kind by a watch of its own. It must hear that the owners are
- * back before it hears of their dependents.
+ * Kubernetes' garbage collector remembers deleted owners, and learns of each kind by a watch of its own. It must hear that an owner with
+ * an owner of its own is back before it hears of the dependents, or it deletes that owner again.
  */
 const wavePauseMs = 2_000;
 

@@ -27,13 +27,18 @@ async function undone(past: Objects, present: Objects = {}) {
   const comparison = { past: stateOf(past), present: stateOf(present), onlyMissing: false };
   const batches = await Array.fromAsync(plan.batches(comparison, () => undefined));
   const events: string[] = [];
+  const transactions: string[][] = [];
   await applyWaves(plan.waves(batches), {
     target: { write: async (batch) => batch.map(() => true), read: async () => undefined },
     batchesAtOnce: 4,
     pause: async () => void events.push('|'),
-    written: (batch) => events.push(...batch.map(({ key }) => `${key}`.replace(/.*\//, ''))),
+    written(batch) {
+      const names = batch.map(({ key }) => `${key}`.replace(/.*\//, ''));
+      events.push(...names);
+      transactions.push(names);
+    },
   });
-  return { order: events.join(' '), warning: plan.warning };
+  return { order: events.join(' '), transactions, warning: plan.warning };
 }
 
 t.test('owners come first, then encrypted objects, and the Namespace last', async (t) => {
@@ -47,8 +52,8 @@ t.test('owners come first, then encrypted objects, and the Namespace last', asyn
     'configmaps/shop/of-namespace': object('of-namespace', 'shop'),
     plain: 'text',
   };
-  t.strictSame(await undone(past), {
-    order: 'web plain | set | pod | secret | of-secret | shop | of-namespace',
+  t.hasStrict(await undone(past), {
+    order: 'plain web set | pod | secret | of-secret | shop | of-namespace',
     warning: undefined,
   });
 });
@@ -60,23 +65,79 @@ t.test("a token's Secret follows its ServiceAccount", async (t) => {
     'secrets/shop/token': JSON.stringify({ kind: 'Secret', metadata: { annotations } }),
     'serviceaccounts/shop/robot': object('robot'),
   };
-  t.equal((await undone(past)).order, 'robot | token');
+  t.equal((await undone(past)).order, 'robot token');
 });
 
 t.test('an owner that is there needs no wave, and a circle of owners ends', async (t) => {
   const past = { 'a/shop/pod': object('pod', 'set'), 'b/shop/set': object('set') };
   t.equal((await undone(past, { 'b/shop/set': object('set', 'x') })).order, 'pod set');
-  t.equal((await undone(past, { 'b/shop/set': object('other') })).order, 'set | pod');
+  t.equal((await undone(past, { 'b/shop/set': object('other') })).order, 'set pod');
   t.equal(
     (await undone({ 'a/shop/a': object('a', 'b'), 'b/shop/b': object('b', 'a') })).order,
     'a b',
   );
 });
 
-t.test('dependents that return to a namespace that exists get a warning', async (t) => {
-  const past = { 'claims/shop/data': object('data', 'db'), 'sets/shop/db': object('db') };
-  t.match((await undone(past)).warning, /^1 objects .* Stop every controller manager/);
-  t.equal((await undone(past, { 'sets/shop/db': object('db') })).warning, undefined);
+/** A StatefulSet with its volume claims. */
+function family(name: string, claims: number): Objects {
+  const names = Array.from({ length: claims }, (_, n) => `${name}-${n}`);
+  return {
+    ...Object.fromEntries(names.map((claim) => [`claims/shop/${claim}`, object(claim, name)])),
+    [`sets/shop/${name}`]: object(name),
+  };
+}
+
+t.test('an owner and its dependents are written in one transaction', async (t) => {
+  const between = Array.from({ length: 200 }, (_, n) => [`secrets/shop/s${n}`, object(`s${n}`)]);
+  const sizes = { a: 70, b: 127, c: 3, d: 100 };
+  const past = Object.assign(
+    Object.fromEntries(between),
+    ...Object.entries(sizes).map(([name, claims]) => family(name, claims)),
+  );
+  const { order, transactions, warning } = await undone(past);
+  t.notMatch(order, '|');
+  t.equal(warning, undefined);
+  t.equal(transactions.flat().length, Object.keys(past).length);
+  t.ok(transactions.every(({ length }) => length <= 128));
+  for (const [name, claims] of Object.entries(sizes)) {
+    const fromOwner = transactions.flatMap((all) =>
+      all.includes(name) ? all.slice(all.indexOf(name)) : [],
+    );
+    t.equal(fromOwner.filter((key) => key.startsWith(`${name}-`)).length, claims, name);
+  }
+});
+
+t.test('dependents that must follow their owners in a later wave get a warning', async (t) => {
+  const large = JSON.stringify({ ...JSON.parse(object('db')), data: 'x'.repeat(1 << 20) });
+  const ownerReferences = ['db', 'other'].map((uid) => ({ uid, name: uid }));
+  const shared = JSON.stringify({ kind: 'X', metadata: { uid: 'db-0', ownerReferences } });
+  const examples: readonly (readonly [Objects, RegExp, number])[] = [
+    [family('db', 128), /^db \| db-0 /, 128],
+    [{ ...family('db', 1), 'sets/shop/db': large }, /^db \| db-0$/, 1],
+    [
+      { ...family('db', 1), ...family('other', 0), 'claims/shop/db-0': shared },
+      /^db other \| db-0$/,
+      1,
+    ],
+    [
+      { ...family('db', 1), 'sets/shop/db': object('db', 'top'), 'a/shop/top': object('top') },
+      /^top db \| db-0$/,
+      1,
+    ],
+  ];
+  for (const [past, order, count] of examples) {
+    const warning = new RegExp(`^${count} objects .* Stop every controller manager`);
+    t.match(await undone(past), { order, warning });
+  }
+});
+
+t.test("a Deployment's Pods follow its ReplicaSet, and need no warning", async (t) => {
+  const past = {
+    'deployments/shop/web': object('web'),
+    'pods/shop/pod': object('pod', 'set'),
+    'replicasets/shop/set': object('set', 'web'),
+  };
+  t.hasStrict(await undone(past), { order: 'web set | pod', warning: undefined });
 });
 
 t.test('encrypted objects that may own each other get a warning', async (t) => {
