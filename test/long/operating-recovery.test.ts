@@ -6,7 +6,7 @@ import { Authority, lifetimeOf } from '../../src/cmd/verbs/certs.js';
 import { statusOf } from '../../src/copy/backup/snapshot-file.js';
 import { Lab } from '../../tools/lab/processes/cluster.js';
 import { filesOf } from '../../tools/lab/processes/command-lines.js';
-import { Operated } from '../support/operated.js';
+import { Operated, password } from '../support/operated.js';
 
 /* The worst days of one cluster with TLS and users. Workers serve the clients of r1. */
 
@@ -58,12 +58,15 @@ t.test('recover is refused while a quorum answers', async (t) => {
 });
 
 t.test('two of three servers are lost', async (t) => {
+  await cluster.client('s1').auth.addUser('ann', password);
   await Promise.all([lab.wipe('s2'), lab.kill('s3')]);
   // A supervisor starts it on a new disk. It waits.
   lab.start('s2');
   const recover = (...words: string[]) => cluster.run(three, 'recover', ...words);
-  const app = filesOf(lab, 'app');
-  t.match(await recover('--yes', '--cert', app.cert, '--key', app.key), { stderr: /ROLE_NEEDED/ });
+  const { cert, key } = filesOf(lab, 'app');
+  t.match(await recover('--yes', '--user=ann', '--cert', cert, '--key', key), {
+    stderr: /NOT_PERMITTED/,
+  });
   t.match(await recover(), {
     code: 2,
     stderr: /keeps: the copy of s1.*gives up: s2, s3.*add --yes/s,
@@ -83,7 +86,7 @@ t.test('two of three servers are lost', async (t) => {
   t.ok(seconds < 30, `writes go on ${seconds.toFixed(1)} s after the command began`);
   t.ok(revision > 2 ** 30, 'no revision of the lost servers is used again');
   const saved = await statusOf(join(lab.dir, JSON.parse(stdout).backup));
-  t.match(saved, { users: 1, mayBeBehind: true, strictFlags: true });
+  t.match(saved, { users: 2, mayBeBehind: true, strictFlags: true });
   await t.rejects(lab.clientOf('s1').get('after'), 'a client still needs a user');
 
   lab.start('s3');

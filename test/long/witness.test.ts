@@ -66,11 +66,10 @@ t.test('a witness founds, votes, replaces its disk, is removed and returns', asy
   await hasVoters(lab, /^s1-2,s2-2,w-2$/);
 
   await command(lab, 'member', 'remove', 'w');
-  await lab.logs('w', /w was removed from the cluster/);
+  await lab.logs('w', /w: it was removed from the cluster/);
   await hasVoters(lab, /^s1-2,s2-2$/);
   t.equal((await client.members()).witness, undefined, 'it stays out');
-  await lab.kill('w', 'SIGTERM');
-  await lab.launch('w');
+  await command(lab, 'member', 'add', 'w', lab.peer('w'));
   await hasVoters(lab, /^s1-2,s2-2,w-3$/);
   for (const id of lab.ids) t.equal(await textOf(lab, id), 'down');
 

@@ -6,7 +6,7 @@ import type { Lab } from '../../tools/lab/processes/cluster.js';
 import { type Ran, runCommand } from './commands.js';
 import { enableUsers } from './labs.js';
 
-const password = 'secret-pw';
+export const password = 'secret-pw';
 /** Milliseconds between two writes. */
 const paceMs = 25;
 
