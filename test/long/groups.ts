@@ -15,6 +15,7 @@ export const groups: Readonly<Record<string, readonly string[]>> = {
     'operating-membership',
     'operating-network',
     'operating-recovery',
+    'servers',
     'cluster-flag',
     'closed-lives',
     'witness',
@@ -29,6 +30,7 @@ export const groups: Readonly<Record<string, readonly string[]>> = {
   ],
   replication: [
     'days',
+    'failover',
     'coordinators',
     'coordinator-group',
     'replicas',
