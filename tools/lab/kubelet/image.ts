@@ -15,7 +15,7 @@ export interface Image {
   };
 }
 
-/** No image is pulled. The two bases are made of this machine's programs, and only the first one has Node. Packages come from npm's cache. */
+/** No image is pulled. The two bases are made of this machine's programs, and only the first one has Node and libatomic. Packages come from npm's cache. */
 const buildScript = `
   npm cache add --prefer-offline "$NODE_PACKAGE"
   b() { unshare --net buildah --root "$PWD/storage" --runroot "$PWD/state" --storage-driver overlay "$@"; }
@@ -25,13 +25,17 @@ const buildScript = `
     b config --env PATH=/usr/local/bin:/usr/bin:/bin "$container"
     b commit --quiet --rm "$container" "$1"
   }
-  mkdir -p base/bin base/etc base/root base/tmp base/usr/bin base/usr/local/bin base/usr/local/etc
-  for name in sh env readlink dirname mkdir ln chown chmod touch mv find head tar gzip; do cp "$(command -v $name)" base/usr/bin; done
+  libraries=base/usr/lib/$(uname -m)-linux-gnu
+  mkdir -p $libraries base/bin base/etc base/root base/tmp base/usr/bin base/usr/local/bin base/usr/local/etc
+  for name in sh env readlink dirname mkdir ln chown chmod touch cp mv find head tar gzip; do cp "$(command -v $name)" base/usr/bin; done
   ln -s ../usr/bin/sh base/bin/sh
-  cp --parents $(ldd base/usr/bin/* "$NODE" | grep -o '[[:space:]]/[^ ]*' | sort -u) base
+  needed=$(ldd base/usr/bin/* "$NODE" "$CHECKOUT"/node_modules/@node-rs/*/*.node | grep -o '[[:space:]]/[^ ]*' | sort -u)
+  cp --parents $(echo "$needed" | grep /ld-linux) base
+  cp $(echo "$needed" | grep -v /libatomic) $libraries
   echo root:x:0:0::/root:/bin/sh > base/etc/passwd
   base "$FINAL_BASE"
   cp "$NODE" base/usr/local/bin/node
+  cp $(echo "$needed" | grep /libatomic) $libraries
   cp -rL "$(dirname "$(readlink -f "$(command -v npm)")")/.." base/usr/local/npm
   ln -s ../npm/bin/npm-cli.js base/usr/local/bin/npm
   printf 'offline=true\\nregistry=%s\\n' "$(npm config get registry)" > base/usr/local/etc/npmrc
