@@ -94,9 +94,11 @@ export class Operators implements OperatorCheck {
   /** Undefined: no node answers. */
   async #ask(token: string | undefined): Promise<GetAuthResponse | undefined> {
     const { nodes, near, view } = this.#proxy.state;
-    // After a start without a quorum there is no view, but the store of this server knows the users.
-    if (view === undefined && near.address !== '') return this.#statusOf(token, true);
-    if (![...nodes.values()].some(({ connected }) => connected)) return undefined;
+    const isReachable = [...nodes.values()].some(({ connected }) => connected);
+    // After a start without a quorum there is no view, and all members may be lost. The store of this server still knows the users.
+    if (near.address !== '' && (view === undefined || !isReachable))
+      return this.#statusOf(token, true);
+    if (!isReachable) return undefined;
     // Any node's answer counts only if the chain gives none. Both are asked at once, or the client would give up first.
     const local = this.#statusOf(token, true);
     local.catch(() => undefined);

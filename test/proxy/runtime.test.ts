@@ -14,7 +14,8 @@ import { RequestMeter } from '../../src/telemetry/request-meter.js';
 import { FakeDialer } from '../support/fake-channel.js';
 import { ManualClock, settled } from '../support/manual-clock.js';
 import { getOf, gotResult, putOf, putResult, wordOf } from '../support/operations.js';
-import { viewOf } from '../support/views.js';
+import { refusal } from '../support/refusal.js';
+import { view, viewOf } from '../support/views.js';
 
 function startFake(options: Partial<ProxyOptions> = {}) {
   const clock = new ManualClock();
@@ -364,6 +365,32 @@ t.test('if no node answers, only an open cluster takes a stranger for an operato
   await t.rejects(asks(false), /nobody can say/);
   await t.resolves(asks(true));
 });
+
+t.test(
+  'when no member is left, the drained node of a server says who is an operator',
+  async (t) => {
+    const fake = startFake({ near: { id: 'b', address: 'b:1' } });
+    fake.views.to('c1:1').handler.message(view(1, 'a', 'b'));
+    fake.nodes.to('a:1').close('gone');
+    const operators = new Operators(fake.proxy, () => false);
+    const asks = async (caller: string): Promise<void> => {
+      const path = '/keychaindb.v1.Coordinator/RecoverChain';
+      const permitted = operators.permit(path, 'token', { address: '', hasTls: false });
+      await Promise.race([permitted, settled()]);
+      greet(fake, 'b');
+      await settled();
+      const value = { enabled: true, isRoot: caller === 'root', caller };
+      const results = newest(fake, 'b').map(({ id }) => ({
+        ...gotResult(id, ''),
+        result: { $case: 'getAuth', value } as never,
+      }));
+      fake.nodes.to('b:1').handler.message({ results, view: undefined });
+      return permitted;
+    };
+    await t.resolves(asks('root'));
+    await t.rejects(asks('ann'), refusal('NOT_PERMITTED'));
+  },
+);
 
 /** A proxy beside node a, which answers every call at once. */
 async function startBesideA(ratio = 0, draws: number[] = []) {
