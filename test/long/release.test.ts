@@ -54,7 +54,8 @@ async function hasAllFiles(t: Test): Promise<void> {
   for (const part of ['Node.js', 'RocksDB', 'Snappy', 'pino', 'rxjs', 'preact', 'IBM Plex'])
     t.ok(notices.includes(`\n## ${part}`), part);
   const packed = shell(`tar -tzf out/${name}-x64.tar.gz --wildcards '*.node'`);
-  t.match(packed, 'crc32.linux-x64-gnu.node');
+  for (const binding of ['crc32', 'node-unix-socket'])
+    t.match(packed, `${binding}.linux-x64-gnu.node`);
   const binaries = shell(
     `tar -xvzf out/${name}-arm64.tar.gz --wildcards '*.node' '*/runtime/node'`,
   );
@@ -62,7 +63,7 @@ async function hasAllFiles(t: Test): Promise<void> {
     .trim()
     .split('\n')
     .map((file) => readFileSync(join(dir, file)).readUInt16LE(18));
-  t.same(machines, [183, 183, 183], 'Node, LevelDB and CRC-32 are for AArch64');
+  t.same(machines, [183, 183, 183, 183], 'Node and the three bindings are for AArch64');
   t.throws(() => shell(`node ${root}/dist/tools/release/release.js --out out`), /is not empty/);
 }
 
