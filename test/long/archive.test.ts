@@ -1,6 +1,7 @@
 import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
+import type { TimelineReport } from '../../src/api/status/archive.js';
 import {
   archived,
   loseAll,
@@ -170,9 +171,14 @@ t.test('an emptied archive is no longer listed as restorable', { timeout: 120_00
   const lab = await planArchived(url, { count: 1, flags: ['--archive-plain'] });
   t.teardown(() => lab.stop());
   await lab.launch();
-  await archived(lab, (await lab.client({ timeoutMs: 60_000 }).put('a', '1')).revision);
-  const listsSpans = async () => /"to":/.test(await (await lab.fetch('s1', '/v1/archive')).text());
-  t.ok(await listsSpans());
+  const client = lab.client({ timeoutMs: 60_000 });
+  for (const key of 'ab') await archived(lab, (await client.put(key, '1')).revision);
+  // A write of the shipper that races with the deletion keeps the archive alive. It then gets a snapshot of revision 3.
+  const listsFirst = async () => {
+    const { timelines } = await lab.json<{ timelines: TimelineReport[] }>('s1', '/v1/archive');
+    return timelines.some(({ spans }) => spans.some(({ from }) => from.revision < 3));
+  };
+  t.ok(await listsFirst());
   rmSync(join(url, 'v1'), { recursive: true });
-  await until('no state is listed', async () => !(await listsSpans()), 90_000);
+  await until('the lost state is not listed', async () => !(await listsFirst()), 90_000);
 });
