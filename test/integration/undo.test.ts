@@ -143,8 +143,8 @@ t.test('a deleted namespace returns from the archive, in the order of its owners
     JSON.stringify({ kind, metadata: { uid, ...more } });
   const ownedBy = (uid: string) => ({ ownerReferences: [{ uid, name: 'web' }] });
   const inOrder = {
-    '/k/z.example/widgets/shop/w': object('Widget', 'w'),
     '/k/replicasets/shop/web': object('ReplicaSet', 'r', ownedBy('w')),
+    '/k/z.example/widgets/shop/w': object('Widget', 'w'),
     '/k/pods/shop/web': object('Pod', 'p', ownedBy('r')),
     '/k/namespaces/shop': object('Namespace', 'n'),
   };
@@ -175,7 +175,12 @@ t.test('a deleted namespace returns from the archive, in the order of its owners
     written.sort((a, b) => a.revision - b.revision).map(({ key, value }) => [`${key}`, `${value}`]),
     Object.entries(inOrder),
   );
-  t.equal(new Set(written.map(({ revision }) => revision)).size, 4);
+  const first = written[0]?.revision ?? 0;
+  t.strictSame(
+    written.map(({ revision }) => revision - first),
+    [0, 0, 1, 2],
+    'the Widget returns with its ReplicaSet',
+  );
   t.match(await undo(`${endpoints} --namespace shop`), { code: 3, stderr: /check its name/ });
   const exported = await runCommand(`export ${flags} --prefix tick`.split(' '));
   t.match(exported, { code: 0, stderr: /^5 keys$/m });
