@@ -39,7 +39,13 @@ t.test('a command that hangs is killed, and has failed', async (t) => {
 
 t.test('the explorer finds the tests that take the seed, also through another file', async (t) => {
   const files = seededFiles();
-  for (const file of ['base/crc32', 'raft/random', 'log/engine/engine', 'ci/sim/scenarios'])
+  for (const file of [
+    'base/crc32',
+    'raft/random',
+    'log/engine/engine',
+    'ci/sim/scenarios',
+    'long/sim/layouts',
+  ])
     t.ok(files.includes(file), file);
   for (const file of ['tidy', 'ci/short-rounds', 'long/ranges'])
     t.notOk(files.includes(file), file);

@@ -7,7 +7,7 @@
  * With --allow-skips a skipped test fails, unless its reason contains one of the texts.
  * The variable ALLOW_SKIPS does the same for `npm cit`, which passes no arguments on.
  * Each file is a process of its own that speaks TAP; a file that ends without its plan, or too late, has failed.
- * Only the quick suite runs the files of a folder in one process.
+ * The unit tests of a folder share one process, unless they are run by name.
  *
  * Files that start clusters of real processes mostly wait, and the clocks of their clusters are real: they run one at a
  * time, or --jobs N. All other files compute: they run beside them, at a lower priority, so that no heartbeat is late because of them.
@@ -50,8 +50,11 @@ const limitMsOf = (file: string): number =>
  * at that priority a busy cluster would stop them for half a second at a time.
  */
 const nicenessOf = (file: string): number => (isSimulated(file) ? 19 : 10);
-/** Source maps cost a sixth of the time of a small file, so only files that are run by name have them. */
-const nodeFlags = names.length === 0 ? [] : ['--enable-source-maps'];
+/** Source maps and tap's async hooks help to find a fault, and cost much time. So only files that are run by name have them. */
+const nodeFlags =
+  names.length === 0
+    ? [`--import=${import.meta.resolve('./without-async-hooks.js')}`]
+    : ['--enable-source-maps'];
 
 const print = (line: string): boolean => process.stdout.write(`${line}\n`);
 
@@ -134,7 +137,7 @@ if (values.list) {
   process.exit(0);
 }
 const clusters = files.filter(startsCluster);
-const batches = batchesOf(values.suite === 'quick' && names.length === 0 ? files : []);
+const batches = batchesOf(names.length === 0 ? files.filter(isUnitTest) : []);
 const batched = [...batches.values()].flat();
 const others = [
   ...batches.keys(),

@@ -38,6 +38,7 @@ export const groups: Readonly<Record<string, readonly string[]>> = {
     'syncs',
     'work',
   ],
+  simulator: ['sim/seeds', 'sim/bad-links', 'sim/layouts'],
   lab: ['lost-write'],
   storage: [
     'blob-files',

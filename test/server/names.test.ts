@@ -2,7 +2,7 @@ import t from 'tap';
 import { servingOf } from '../../src/model/view.js';
 import { Script } from '../../tools/lab/sim/script.js';
 
-/* N2 and N6 on simulated servers. test/ci/sim/bad-links.test.ts measures the requests meanwhile. */
+/* N2 and N6 on simulated servers. test/long/sim/bad-links.test.ts measures the requests meanwhile. */
 
 const quiet = { clients: 1, watchers: 0, leaseHolders: 0, pauseMs: 500 };
 const serving = ({ ghost }: Script): number => servingOf(ghost.decided).length;

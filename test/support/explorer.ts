@@ -3,16 +3,14 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { importsOfFiles } from '../../tools/lab/source/circles.js';
-import { filesOf, filesOfGroup, startsCluster } from '../suites.js';
+import { allFiles, startsCluster } from '../suites.js';
 
-/** The files of the gate that take the seed, by their own import or by that of a helper. Files with clusters are left out. */
+/** The files that take the seed, by their own import or by that of a helper. Files with clusters are left out. */
 export function seededFiles(): readonly string[] {
   const imports = importsOfFiles(fileURLToPath(new URL('../../..', import.meta.url)), ['test']);
   const isSeeded = (path: string): boolean =>
     path === 'test/support/seed.ts' || [...(imports.get(path) ?? [])].some(isSeeded);
-  return [...filesOf('default'), ...filesOfGroup('ci')].filter(
-    (file) => !startsCluster(file) && isSeeded(`test/${file}.test.ts`),
-  );
+  return allFiles().filter((file) => !startsCluster(file) && isSeeded(`test/${file}.test.ts`));
 }
 
 /** The command of a kind's next run. `turn` counts up, so that a kind can go through a list. */
