@@ -13,7 +13,8 @@ t.test(
       'count.cjs': `const fs = require('node:fs');
       process.on('exit', () => {
         fs.stat('.', () => {});
-        console.error(fs.readdirSync('/proc/self/task').length);
+        const names = fs.readdirSync('/proc/self/task').map((id) => fs.readFileSync('/proc/self/task/' + id + '/comm', 'utf8'));
+        console.error(names.filter((name) => name.startsWith('libuv-worker')).length);
       });`,
     });
     async function threads(...variables: readonly string[]): Promise<number> {
@@ -29,6 +30,6 @@ t.test(
       t.equal(code, 0);
       return Number(stderr);
     }
-    t.equal((await threads()) - (await threads('UV_THREADPOOL_SIZE=2')), 6);
+    t.same([await threads(), await threads('UV_THREADPOOL_SIZE=2')], [8, 2]);
   },
 );
