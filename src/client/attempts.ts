@@ -1,6 +1,7 @@
 import type { Cancel, Clock } from '../base/clock.js';
 import { KeychainError, type Reason } from '../base/errors.js';
 import { onAbort } from '../base/signals.js';
+import { isMendedByLogin } from '../model/auth/token.js';
 import type { CallFailure } from '../net/dial/grpc-call.js';
 import { answerWithinMs } from '../rpc/call.js';
 import {
@@ -57,6 +58,8 @@ export interface OperationPlan<Response> {
   leave(): void;
   /** Gives the write a new id; false if none is free. */
   renew?(): boolean;
+  /** The newest attempt of a write in doubt was refused. Resolves if a login has removed the cause; otherwise rejects. */
+  readonly logIn?: ((refusal: KeychainError) => Promise<void>) | undefined;
   /** The operation is over, with any result; called once, before the caller is told. */
   settled?(): void;
 }
@@ -175,7 +178,7 @@ class RunningOperation<Response> {
       return;
     }
     if (verdict.type === 'giveUp' && isNewest) {
-      this.#giveUp(verdict.reason);
+      this.#giveUpOrLogIn(verdict.reason, result, remainingMs);
       return;
     }
     if (verdict.type === 'renew' && !this.#plan.renew?.()) {
@@ -187,6 +190,20 @@ class RunningOperation<Response> {
     const pauseMs = verdict.type === 'retry' ? Math.min(verdict.afterMs, remainingMs) : 0;
     if (pauseMs > 0) this.#wakeIn(pauseMs);
     else this.next();
+  }
+
+  #giveUpOrLogIn(reason: Reason, result: AttemptResult<Response>, remainingMs: number): void {
+    const { logIn } = this.#plan;
+    if (logIn === undefined || result.type !== 'refused' || !isMendedByLogin(result.error.reason)) {
+      this.#giveUp(reason);
+      return;
+    }
+    this.#isTrying = false;
+    this.#wakeIn(Math.max(0, remainingMs));
+    logIn(result.error).then(
+      () => this.#isOver || this.next(),
+      () => this.#isOver || this.#giveUp(reason),
+    );
   }
 
   #takeBack(): void {

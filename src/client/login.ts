@@ -45,13 +45,37 @@ export class Login {
     } catch (thrown) {
       // The error of a cancelled write says whether it may have been applied.
       if (signal?.aborted) throw thrown;
-      await unlessAborted(signal, () => this.renewToken(thrown, token, stillWaits));
-      // The head demands a user a moment before the other nodes take logins.
-      const isEnabling = token === undefined && this.#token === undefined && stillWaits();
-      if (!isEnabling) return work();
-      await pauseUnless(this.#clock, retryMs, this.#closed);
-      return this.during(work, stillWaits, signal);
+      const isEnabling = await unlessAborted(signal, () =>
+        this.#prepareRetry(thrown, token, stillWaits),
+      );
+      return isEnabling ? this.during(work, stillWaits, signal) : work();
     }
+  }
+
+  /** As `renewToken`. True: there is no token yet, so the next attempt is not the last one that is worth a login. */
+  async #prepareRetry(
+    refusal: unknown,
+    refused: string | undefined,
+    stillWaits: StillWaits,
+  ): Promise<boolean> {
+    await this.renewToken(refusal, refused, stillWaits);
+    // The head demands a user a moment before the other nodes take logins.
+    const isEnabling = refused === undefined && this.#token === undefined && stillWaits();
+    if (isEnabling) await pauseUnless(this.#clock, retryMs, this.#closed);
+    return isEnabling;
+  }
+
+  /**
+   * For one write that may have been applied. It can't start anew, as in `during`, but must go on under its request id.
+   * The result resolves when another attempt may pass, and otherwise rejects.
+   */
+  forWriteInDoubt(stillWaits: StillWaits): (refusal: KeychainError) => Promise<void> {
+    let [token, mayLogIn] = [this.#token, true];
+    return async (refusal) => {
+      if (!mayLogIn) throw refusal;
+      mayLogIn = await this.#prepareRetry(refusal, token, stillWaits);
+      token = this.#token;
+    };
   }
 
   /** Logs in again if that may help after this refusal; otherwise rejects with the refusal. */

@@ -193,6 +193,13 @@ export class Operations {
     );
   }
 
+  #loginWithin(timeoutMs: number): ((refusal: KeychainError) => Promise<void>) | undefined {
+    const { login, clock } = this;
+    if (login === undefined) return undefined;
+    const deadline = clock.monotonic() + timeoutMs;
+    return login.forWriteInDoubt(() => clock.monotonic() < deadline);
+  }
+
   /** Each attempt goes on the stream of the current endpoint, or for a spread read on that of the chosen server. */
   #send<Response>(
     asked: Asked,
@@ -251,6 +258,7 @@ export class Operations {
         id = this.#writeIds.renew(id);
         return true;
       },
+      logIn: id && this.#loginWithin(timeoutMs),
       settled: () => {
         for (const score of scores) score.ended();
         if (id !== undefined) this.#writeIds.done(id);

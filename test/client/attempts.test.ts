@@ -102,6 +102,29 @@ t.test('a refusal that is final is told as it is', async (t) => {
   await t.rejects(done, { reason: 'KEY_NOT_FOUND', message: 'said the proxy' });
 });
 
+t.test('a write in doubt goes on after a login, and stays in doubt without one', async (t) => {
+  const afterLogin = async (logIn: () => Promise<void>) => {
+    const script = new Script();
+    const done = script.run({ logIn });
+    await script.give(0, { type: 'lost' });
+    await script.clock.pass(400);
+    await script.give(1, refused('TOKEN_EXPIRED'));
+    await script.give(2, answered);
+    await script.clock.pass(5_000);
+    t.same([script.renewed, script.settled, script.clock.timers], [0, 1, 0]);
+    return done;
+  };
+  t.equal(await afterLogin(async () => undefined), 'done');
+  await t.rejects(
+    afterLogin(() => Promise.reject(new Error('no'))),
+    refusal('OUTCOME_UNKNOWN'),
+  );
+  await t.rejects(
+    afterLogin(() => new Promise(() => undefined)),
+    refusal('OUTCOME_UNKNOWN'),
+  );
+});
+
 t.test('a write that was lost and then refused has an unknown outcome', async (t) => {
   const script = new Script();
   const done = script.run();
