@@ -58,6 +58,15 @@ const publicToPeers = [
   'Raft/Meet',
 ];
 
+/** A call that times out, or whose connection the closing ends, shows nothing. So the calls are repeated. */
+function openWhenClosed(address: string, network: SocketNetwork): Promise<string[]> {
+  return until(`${address} refuses all calls but the public ones`, async () => {
+    const open = await openAt(address, network);
+    if (open.length > publicToPeers.length) throw new Error(open.join());
+    return open;
+  });
+}
+
 t.test('`auth enable` fails no put, and ends the streams of strangers', async (t) => {
   const ended = Promise.withResolvers<string>();
   const opened = Promise.withResolvers<void>();
@@ -89,7 +98,7 @@ t.test('`auth enable` fails no put, and ends the streams of strangers', async (t
   };
   await flows();
   await enableUsers(setup);
-  for (const open of await Promise.all(lab.ids.map((id) => openAt(lab.peer(id), asClient))))
+  for (const open of await Promise.all(lab.ids.map((id) => openWhenClosed(lab.peer(id), asClient))))
     t.same(open, publicToPeers);
   t.match(await ended.promise, /lack the cluster key/);
   await Promise.race([flows(), ...writers]);
