@@ -9,6 +9,7 @@ export const groups: Readonly<Record<string, readonly string[]>> = {
     'archive-lives',
     'archive-s3',
     'archive-kubernetes',
+    'who-changed',
   ],
   operating: [
     'operating',
@@ -17,6 +18,7 @@ export const groups: Readonly<Record<string, readonly string[]>> = {
     'operating-recovery',
     'servers',
     'cluster-flag',
+    'own-cluster',
     'closed-lives',
     'witness',
     'two-disks',
@@ -38,7 +40,7 @@ export const groups: Readonly<Record<string, readonly string[]>> = {
     'syncs',
     'work',
   ],
-  simulator: ['sim/seeds', 'sim/bad-links', 'sim/layouts'],
+  simulator: ['sim/seeds', 'sim/bad-links', 'sim/layouts', 'sim/etcd-streams'],
   lab: ['lost-write'],
   storage: [
     'blob-files',
@@ -64,6 +66,7 @@ export const groups: Readonly<Record<string, readonly string[]>> = {
   clients: [
     'fuzz',
     'example-service',
+    'client-layer',
     'client-loads',
     'client-package',
     'grpc-stubs',
@@ -80,6 +83,8 @@ export const groups: Readonly<Record<string, readonly string[]>> = {
   etcd: [
     'beside-etcd-api',
     'comparison',
+    'etcd-large-lists',
+    'etcd-operations',
     'etcdctl',
     'etcdctl-cluster',
     'etcdctl-members',
@@ -105,7 +110,7 @@ export const groups: Readonly<Record<string, readonly string[]>> = {
     'chart-bad-days',
     'chart-sequences',
   ],
-  monitoring: ['alerts', 'tracing', 'jaeger'],
+  monitoring: ['alerts', 'tracing', 'traces-everywhere', 'kept-traces', 'jaeger'],
   console: [
     'console',
     'console-chain',
@@ -115,6 +120,6 @@ export const groups: Readonly<Record<string, readonly string[]>> = {
     'console-quorum',
     'console-undo',
   ],
-  manual: ['manual', 'regions'],
+  manual: ['manual', 'backup-guide', 'regions'],
   packaging: ['install', 'packaging', 'release', 'image'],
 };
