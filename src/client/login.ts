@@ -52,7 +52,7 @@ export class Login {
     }
   }
 
-  /** As `renewToken`. True: there is no token yet, so the next attempt is not the last one that is worth a login. */
+  /** As `renewToken`. True: users are being enabled, and there is no token yet. The next refusal is then worth another login. */
   async #prepareRetry(
     refusal: unknown,
     refused: string | undefined,
@@ -66,8 +66,8 @@ export class Login {
   }
 
   /**
-   * For one write that may have been applied. It can't start anew, as in `during`, but must go on under its request id.
-   * The result resolves when another attempt may pass, and otherwise rejects.
+   * `during` repeats a write under a new request id. A write that may have been applied must keep its id, so it logs in between two attempts.
+   * The returned function resolves when another attempt may pass, and otherwise rejects.
    */
   forWriteInDoubt(stillWaits: StillWaits): (refusal: KeychainError) => Promise<void> {
     let [token, mayLogIn] = [this.#token, true];
