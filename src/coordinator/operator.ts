@@ -23,10 +23,18 @@ import {
   type SetChainLengthRequest,
   type SetChainZonesRequest,
   type SetMinCopiesRequest,
+  type View,
 } from '../gen/keychaindb/v1/coordinator.js';
 import type { GroupMember } from '../gen/keychaindb/v1/log.js';
 import { rulesOf } from '../migrate/registry-rules.js';
-import { answersClients, etcdMembersOf, listedIn, nodesOf, removedIn } from '../model/view.js';
+import {
+  answersClients,
+  etcdMembersOf,
+  isShort,
+  listedIn,
+  nodesOf,
+  removedIn,
+} from '../model/view.js';
 import { serverIds, voteOf } from '../model/votes.js';
 import type { ProposeOutcome, RaftMember, RaftStatus } from '../raft/raft.js';
 import { factsOf } from './detector/detector.js';
@@ -247,7 +255,7 @@ export class Operator {
   async #promote(id: string, timeoutMs: number): Promise<void> {
     const { registry, timing } = this.#options;
     const deadline = this.#clock.monotonic() + triesMs(timeoutMs);
-    const member = (): Member | undefined => nodesOf(registry.state.view).find((m) => m.id === id);
+    const member = (): Member | undefined => undrainedNode(registry.state.view, id);
     const learner = member();
     if (learner === undefined || (learner.learner === true && !this.#facts().hasCaughtUp(learner)))
       throw new KeychainError('MEMBER_BEHIND', 'the learner does not have all data yet');
@@ -388,4 +396,15 @@ export class Operator {
     );
     await firstValueFrom(merge(applied$, overdue$));
   }
+}
+
+/** R16: a drained node neither follows nor joins unless the view is short, so its promotion would never end. */
+function undrainedNode(view: View, id: string): Member | undefined {
+  const node = nodesOf(view).find((m) => m.id === id);
+  if (node?.drained !== true || isShort(view)) return node;
+  const add = commandLine(['chain', 'add'], [id, node.address]);
+  throw new KeychainError(
+    'BAD_REQUEST',
+    `${id} is drained, so it can't serve. Restart it, or run \`${add}\`. Then promote it again`,
+  );
 }

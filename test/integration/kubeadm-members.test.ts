@@ -95,3 +95,28 @@ t.test('kubeadm joins two servers, and resets one', async (t) => {
     error: /https:\/\/HOST:PORT/,
   });
 });
+
+t.test('the promotion of a drained learner names the drain, and its remedy works', async (t) => {
+  const lab = await planLab(t, { count: 1, founding: '--initial-cluster' });
+  await lab.launch();
+  const installer = new EtcdClient(lab.named('s1').grpc);
+  t.teardown(() => installer.close());
+  const server = await lab.addServer('s2');
+  const request = { peerURLs: [`http://${lab.peer('s2')}`], isLearner: true };
+  const { member } = await until('the addition', () => succeed(installer, 'MemberAdd', request));
+  const { ID } = member as Member;
+  const list = ['s1', 's2'].map((id) => `${id}=http://${lab.peer(id)}`);
+  server.group = [`--initial-cluster=${list}`, '--initial-cluster-state=existing'];
+  lab.start('s2');
+  await lab.logs('s2', /until `etcdctl member promote` has run/);
+
+  const operator = lab.client({ endpoints: [lab.named('s1').grpc] });
+  await operator.drainMember('s2');
+  const { error } = await installer.call('MemberPromote', { ID });
+  t.match(error, 's2 is drained');
+  t.match(error, `keychaindb chain add s2 ${lab.peer('s2')}`);
+
+  await operator.addMember('s2', lab.peer('s2'));
+  await until('the promotion', () => succeed(installer, 'MemberPromote', { ID }));
+  await lab.serving(lab.ids);
+});

@@ -269,10 +269,8 @@ export class SimCluster {
 
   /** `member add`. A refusal is ignored. */
   addMember(operator: Operator, { id, address }: Machine, spare: boolean): void {
-    // A promotion returns only when the member serves, so whoever has drained it must add it again.
-    const isDrained = this.ghost.decided?.others.some(
-      (m) => m.id === id && m.drained && !m.learner,
-    );
+    // The promotion of a drained server is refused, with the advice to add it again.
+    const isDrained = this.ghost.decided?.others.some((m) => m.id === id && m.drained);
     if (this.isInstalling({ id }) && !isDrained) return;
     this.histories.newest.changes.asksToAdd(id);
     operator.addMember({ id, address, spare, expectedEpoch: 0 }, 1_000).catch(() => undefined);
