@@ -149,12 +149,16 @@ export class KeyExchange {
   }
 
   #failed(address: string, error: KeychainError): void {
-    const { cluster: theirs } = error.metadata;
+    const { cluster: theirs, unreached } = error.metadata;
     const { hex: ours } = this.#host.handshake.cluster;
     this.#ring?.forget(address);
     if (theirs === undefined || (ours !== '' && theirs !== ours)) return;
     const add = addCommand({ ...this.#own, address: this.#address });
-    this.obstacle = `the cluster is closed, and ${error.message}. A new server needs \`${add}\`, as root`;
+    const remedy =
+      unreached === undefined
+        ? `A new server needs \`${add}\`, as root`
+        : 'It gives the key only to an address that it can dial: check the network';
+    this.obstacle = `the cluster is closed, and ${error.message}. ${remedy}`;
     // An empty server says this itself.
     if (ours !== '' || !this.#own.isServer) this.#reason.set(this.obstacle);
   }
@@ -182,14 +186,15 @@ export class KeyExchange {
     if (isPlaced && theirs === clusterId && ring.prefers(name) && !this.#fetching.has(address))
       await this.#fetchSoon(address);
     if (ring.own === undefined) return { clusterId };
-    const refusal = (why: string): KeychainError =>
+    const refusal = (why: string, more?: { unreached: string }): KeychainError =>
       new KeychainError('NO_LEADER', `${said.process} ${why}`, {
         process: said.process ?? '',
         cluster: clusterId,
+        ...more,
       });
     if (!isPlaced) throw refusal('knows no member at the address of the caller');
     const shown = await this.#showAt(address).catch(() => undefined);
-    if (shown === undefined) throw refusal(`cannot reach ${address}`);
+    if (shown === undefined) throw refusal(`cannot reach ${address}`, { unreached: address });
     if (theirs === clusterId && name !== '') ring.forget(address);
     return { clusterId, key: wrap(ring.own, shown.publicKey) };
   }
