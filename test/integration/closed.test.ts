@@ -5,7 +5,7 @@ import t from 'tap';
 import { addressOf } from '../../src/base/address.js';
 import { noBytes } from '../../src/base/bytes.js';
 import { systemClock } from '../../src/base/clock.js';
-import { KeychainError } from '../../src/base/errors.js';
+import { isUnanswered } from '../../src/base/errors.js';
 import { KeyExchangeService } from '../../src/gen/keychaindb/v1/key.js';
 import { KVService } from '../../src/gen/keychaindb/v1/kv.js';
 import { SocketNetwork } from '../../src/net/dial/network.js';
@@ -33,22 +33,6 @@ for (const file of readdirSync(folder, { recursive: true, encoding: 'utf8' })) {
     if (name.endsWith('Service')) methods.push(...Object.values(service as Definition[]));
 }
 
-/** The methods that do not refuse an empty request of a caller without any credential. */
-async function openAt(address: string, network: SocketNetwork): Promise<string[]> {
-  const refusal = /lack the cluster key|UNIMPLEMENTED/;
-  const open = await Promise.all(
-    methods.map(async (method) => {
-      const request = method.requestDeserialize(Buffer.from(noBytes));
-      const said = await network.call(address, method, request, { timeoutMs: 3_000 }).then(
-        () => '',
-        (error) => KeychainError.from(error).message,
-      );
-      return refusal.test(said) ? [] : method.path.replace(/^.*\./, '');
-    }),
-  );
-  return open.flat().sort();
-}
-
 const publicToPeers = [
   'Health/Check',
   'Health/List',
@@ -58,13 +42,29 @@ const publicToPeers = [
   'Raft/Meet',
 ];
 
-/** A call that times out, or whose connection the closing ends, shows nothing. So the calls are repeated. */
-function openWhenClosed(address: string, network: SocketNetwork): Promise<string[]> {
-  return until(`${address} refuses all calls but the public ones`, async () => {
-    const open = await openAt(address, network);
-    if (open.length > publicToPeers.length) throw new Error(open.join());
-    return open;
-  });
+/** The methods that do not refuse an empty request of a caller without any credential, once the process says that it is closed. */
+async function openAt(address: string, network: SocketNetwork): Promise<string[]> {
+  const options = { timeoutMs: 3_000 };
+  const shown = () => network.call(address, KeyExchangeService.getPublicKey, {}, options);
+  await until(`${address} is closed`, async () => (await shown()).isClosed);
+  const open = await Promise.all(
+    methods.map((method) => {
+      const name = method.path.replace(/^.*\./, '');
+      const request = method.requestDeserialize(Buffer.from(noBytes));
+      return until(`${address} answers ${name}`, () =>
+        network.call(address, method, request, options).then(
+          () => [name],
+          (error) => {
+            if (/lack the cluster key|UNIMPLEMENTED/.test(error.message)) return [];
+            // A call that times out on a busy machine shows nothing.
+            if (isUnanswered(error) && !publicToPeers.includes(name)) throw error;
+            return [name];
+          },
+        ),
+      );
+    }),
+  );
+  return open.flat().sort();
 }
 
 t.test('`auth enable` fails no put, and ends the streams of strangers', async (t) => {
@@ -98,7 +98,7 @@ t.test('`auth enable` fails no put, and ends the streams of strangers', async (t
   };
   await flows();
   await enableUsers(setup);
-  for (const open of await Promise.all(lab.ids.map((id) => openWhenClosed(lab.peer(id), asClient))))
+  for (const open of await Promise.all(lab.ids.map((id) => openAt(lab.peer(id), asClient))))
     t.same(open, publicToPeers);
   t.match(await ended.promise, /lack the cluster key/);
   await Promise.race([flows(), ...writers]);
