@@ -49,6 +49,7 @@ export class AddressBook {
   readonly #answers = new Map<string, readonly string[]>();
   readonly #lookups = new Map<string, ReturnType<Resolve>>();
   readonly #whenChanged = new Set<() => void>();
+  readonly #whenLearned = new Set<() => void>();
 
   constructor(clock: Pick<Clock, 'after'>) {
     this.#clock = clock;
@@ -108,16 +109,30 @@ export class AddressBook {
   /** @param nodes of the newest view */
   expect(nodes: readonly Listed[]): void {
     this.#listed = nodes;
+    this.#learned();
   }
 
   /** @param addresses host:port, as the coordinators have announced them last. Nodes do not learn their ids. */
   expectCoordinators(addresses: readonly string[]): void {
     this.#coordinators = addresses;
+    this.#learned();
   }
 
   /** A process of this cluster has called or answered. */
   met({ id, address }: Introduced): void {
-    if (id !== undefined && address !== undefined) putNewest(this.#advertised, address, id);
+    if (id === undefined || address === undefined) return;
+    const isNew = this.#advertised.get(address) !== id;
+    putNewest(this.#advertised, address, id);
+    if (isNew) this.#learned();
+  }
+
+  /** Calls the listener whenever `meantInstead` may have a new answer. */
+  whenLearned(listener: () => void): void {
+    this.#whenLearned.add(listener);
+  }
+
+  #learned(): void {
+    for (const listener of this.#whenLearned) listener();
   }
 
   /** The id that a dial of this address is meant for, if the answerer is another process. */

@@ -5,6 +5,7 @@ import { AddressBook, type Introduced } from './address-book.js';
 import { KeyRing } from './key-ring.js';
 import { TransportError } from './network.js';
 import { OwnCluster } from './own-cluster.js';
+import type { Channel } from './streams/channel.js';
 import {
   isTooOld,
   type ProtocolVersion,
@@ -49,6 +50,15 @@ export interface Said {
   readonly address?: string | undefined;
 }
 
+export type OpenStream = Pick<Channel<unknown>, 'isClosed' | 'close'>;
+
+/** What a process has said when it was dialed at the host:port `where`. */
+interface Answer {
+  readonly said: Said;
+  readonly where: string;
+  readonly ip: string | undefined;
+}
+
 export interface HandshakeOptions {
   /** Role and id, e.g. `node n1`. */
   readonly process: string;
@@ -73,6 +83,8 @@ export class Handshake {
   readonly #own: { readonly process: string; readonly version: ProtocolVersion };
   readonly #options: HandshakeOptions;
   readonly #refused = new Map<string, { readonly peer: RefusedPeer; at: number }>();
+  /** The dialed streams whose answerer advertises another address: each has reached an alias, or has gone astray. */
+  readonly #doubted = new Map<OpenStream, Answer>();
 
   constructor(options: HandshakeOptions) {
     const { process, version = protocolVersion } = options;
@@ -82,6 +94,7 @@ export class Handshake {
     this.#headers = headersOf(this.#said);
     this.cluster = new OwnCluster(options.clock);
     this.peers = new AddressBook(options.clock);
+    this.peers.whenLearned(() => this.#checkDoubted());
     this.keys = options.usesKey ? new KeyRing(this.cluster) : undefined;
     this.cluster.whenKnown(() => this.#say({ cluster: this.cluster.hex }));
   }
@@ -137,19 +150,36 @@ export class Handshake {
    * Compares version, cluster and id of a process that was dialed. Returns the reason why nothing is exchanged with it.
    * @param where host:port that was dialed
    * @param ip the address that the connection has reached, if the transport tells
+   * @param stream is closed if it turns out later that another process was meant
    */
-  heard(said: Said, where: string, ip?: string): KeychainError | undefined {
+  heard(said: Said, where: string, ip?: string, stream?: OpenStream): KeychainError | undefined {
     const refusal =
       this.#otherVersion(said, where) ??
       this.#otherCluster(said, where) ??
       this.#otherProcess(said, where, ip);
     if (refusal === undefined) this.peers.met(introduced(said));
     if (ip !== undefined) this.peers.dialed(where, ip, refusal === undefined);
+    if (refusal === undefined && stream !== undefined && said.address !== where) {
+      this.#checkDoubted();
+      this.#doubted.set(stream, { said, where, ip });
+    }
     return refusal;
   }
 
+  /** N6: a process may dial an address before it knows whose that is. Closed streams are forgotten. */
+  #checkDoubted(): void {
+    for (const [stream, { said, where, ip }] of this.#doubted) {
+      const refusal = stream.isClosed ? undefined : this.#otherProcess(said, where, ip);
+      if (refusal !== undefined) {
+        if (ip !== undefined) this.peers.dialed(where, ip, false);
+        stream.close(refusal.why);
+      }
+      if (stream.isClosed) this.#doubted.delete(stream);
+    }
+  }
+
   /** N6. The other process may have run a call already. */
-  #otherProcess(said: Said, where: string, ip: string | undefined): KeychainError | undefined {
+  #otherProcess(said: Said, where: string, ip: string | undefined): TransportError | undefined {
     const answerer = introduced(said);
     const meant = this.peers.meantInstead(where, answerer);
     if (meant === undefined) return undefined;

@@ -6,7 +6,7 @@ import { systemClock } from '../../src/base/clock.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { RaftMessage, RaftService } from '../../src/gen/keychaindb/v1/raft.js';
 import { SocketNetwork } from '../../src/net/dial/network.js';
-import { slowLookupMs } from '../../src/rpc/address-book.js';
+import { type AddressBook, slowLookupMs } from '../../src/rpc/address-book.js';
 import { Handshake } from '../../src/rpc/handshake.js';
 import { stream, unary } from '../../src/rpc/method.js';
 import type { Dialer } from '../../src/rpc/streams/channel.js';
@@ -92,6 +92,36 @@ for (const [outage, lookup] of Object.entries(outages)) {
       'silent',
       'an old address proves nothing',
     );
+  });
+}
+
+for (const [what, learn, meant] of [
+  ['a view', (book, address) => book.expect([{ id: 'b', address }]), 'b'],
+  ['a call', (book, address) => book.met({ id: 'b', address }), 'b'],
+  [
+    'the list of coordinators',
+    (book, address) => book.expectCoordinators([address, 'c.invalid:1']),
+    'another coordinator',
+  ],
+] satisfies [string, (book: AddressBook, address: string) => void, string][]) {
+  t.test(`an open stream ends when ${what} shows that it has gone astray`, async (t) => {
+    const { port } = addressOf((await serve(t, handshakeOf('server c', 'c.invalid:1'))).address);
+    const own = handshakeOf('server a');
+    const dialer = networkOf(t, own).dialer(RaftService.messages);
+    resolveBy(t, async () => at('127.0.0.1'));
+    const open = async (address: string) => {
+      const [echoed, ended] = [Promise.withResolvers(), Promise.withResolvers()];
+      const channel = dialer.dial(address, { message: echoed.resolve, closed: ended.resolve });
+      channel.send(RaftMessage.decode(noBytes));
+      await echoed.promise;
+      return { channel, ended: ended.promise };
+    };
+    const [astray, alias] = [await open(`b.invalid:${port}`), await open(`alias.invalid:${port}`)];
+    learn(own.peers, `b.invalid:${port}`);
+    t.same([astray.channel.isClosed, alias.channel.isClosed], [true, false]);
+    t.same(Object.keys(own.peers.working), ['alias.invalid']);
+    astray.channel.close('it was left open');
+    t.equal(await astray.ended, `c answers at 127.0.0.1 in place of ${meant}`);
   });
 }
 

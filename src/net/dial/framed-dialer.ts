@@ -141,7 +141,12 @@ class Dialing<Out, In> implements FrameHandler, MessageStream<Out> {
       channel.close('the other process did not answer the opening of the stream');
       return;
     }
-    const refusal = connections.handshake?.heard(saidIn(opened.process), address, this.#ip);
+    const refusal = connections.handshake?.heard(
+      saidIn(opened.process),
+      address,
+      this.#ip,
+      channel,
+    );
     if (refusal !== undefined) {
       channel.close(refusal instanceof TransportError ? refusal.why : refusal.message);
       return;

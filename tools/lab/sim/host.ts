@@ -6,7 +6,7 @@ import type { Endpoint, Listener } from '../../../src/net/http/endpoint.js';
 import type { Resolve } from '../../../src/rpc/address-book.js';
 import { type Call, PlainCall } from '../../../src/rpc/call.js';
 import { Guard } from '../../../src/rpc/guard.js';
-import { Handshake, saidInHeaders } from '../../../src/rpc/handshake.js';
+import { Handshake, type OpenStream, saidInHeaders } from '../../../src/rpc/handshake.js';
 import { anyServer } from '../../../src/rpc/identity.js';
 import { bytesOf, type Definition, type Method, StatusError } from '../../../src/rpc/method.js';
 import { type CallOptions, type Network, TransportError } from '../../../src/rpc/network.js';
@@ -107,7 +107,12 @@ interface Caller {
   /** The name server alone, and with the address book before it. */
   readonly present: Resolve;
   readonly resolve: Resolve;
-  heard(answer: Headers, address: string, ip?: string): KeychainError | undefined;
+  heard(
+    answer: Headers,
+    address: string,
+    ip?: string,
+    stream?: OpenStream,
+  ): KeychainError | undefined;
 }
 
 function callerOf(handshake: Handshake, options: SimHostOptions): Caller {
@@ -123,12 +128,13 @@ function callerOf(handshake: Handshake, options: SimHostOptions): Caller {
       }),
     present,
     resolve: (name) => handshake.peers.lookup(name, present),
-    heard: (answer, address, ip) => {
+    heard: (answer, address, ip, stream) => {
       if (options.process.isDead) return undefined;
       const refusal = handshake.heard(
         saidInHeaders((name) => answer[name]),
         address,
         ip,
+        stream,
       );
       if (refusal instanceof TransportError) options.wentAstray?.();
       return refusal;

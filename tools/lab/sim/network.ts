@@ -4,6 +4,7 @@ import { ChainService } from '../../../src/gen/keychaindb/v1/chain.js';
 import { CoordinatorService } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import { RaftService } from '../../../src/gen/keychaindb/v1/raft.js';
 import type { Resolve } from '../../../src/rpc/address-book.js';
+import type { OpenStream } from '../../../src/rpc/handshake.js';
 import {
   type Channel,
   type ChannelHandler,
@@ -39,7 +40,7 @@ export interface SimDialer<Out, In> extends Dialer<Out, In> {
 export interface Dialing {
   readonly resolve: Resolve;
   /** The handshake of a stream: does the dialer hang up? */
-  refuses?(answer: Headers, address: string, ip: string): boolean;
+  refuses?(answer: Headers, address: string, ip: string, stream: OpenStream): boolean;
   refused?(error: KeychainError, address: string): void;
 }
 
@@ -406,7 +407,7 @@ class Stream {
       const answerer = this.#network.listenerAt(at)?.process.name ?? '';
       const lateMs = this.#network.handshakeMs(this.#dialer.process?.name ?? '', answerer);
       const refuses = (answer: Headers): boolean =>
-        dialing?.refuses?.(answer, this.#address, to?.ip ?? '') === true;
+        dialing?.refuses?.(answer, this.#address, to?.ip ?? '', this.#dialer) === true;
       // An address that no machine has may be silent, or a router says that it is unreachable.
       if (to === undefined && this.#network.isSilent()) return;
       this.#schedule.after(this.#network.delay() + lateMs, () => {
