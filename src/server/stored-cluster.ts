@@ -54,6 +54,13 @@ export function clusterIn(
   };
 }
 
+/** host:port of the removed servers that the node has seen a group without. */
+export function retiredVoters(stored: StoredCluster | undefined): readonly string[] {
+  if (stored?.view === undefined || stored.coordinators.length === 0) return [];
+  const removed = removedIn(stored.view).map(({ address }) => address);
+  return removed.filter((address) => !stored.coordinators.includes(address));
+}
+
 /** Takes the cluster of a data directory. Throws BAD_REQUEST if another directory of this process belongs to another cluster. */
 export function adoptStored(cluster: OwnCluster, clusterId: Uint8Array, dir: string): void {
   if (clusterId.byteLength === 0 || cluster.adopt(clusterId)) return;

@@ -11,7 +11,7 @@ import type { RaftOptions } from '../../raft/runtime.js';
 import type { FreshCoordinator } from '../admission.js';
 import { verbsOf } from '../host.js';
 import type { Inspection, LifeInput } from '../life.js';
-import { adoptStored, type StoredCluster } from '../stored-cluster.js';
+import { adoptStored, retiredVoters, type StoredCluster } from '../stored-cluster.js';
 import { askForPeer, findingOfUnopened, isUnreadable } from '../stores/findings.js';
 import { haltAdvice } from '../stores/keeper.js';
 import type { VoteStore } from '../stores/vote-store.js';
@@ -180,8 +180,9 @@ export class Bootstrap {
   async #loseVote(): Promise<LostVote> {
     const { vote, stored } = this.#found;
     assert(vote.state === 'damaged', 'only a damaged vote is replaced');
-    const lost = { others: othersKnown(this.#own, stored), why: vote.error.message };
-    if (isUnreadable(vote.error)) await requireSource(this.#own, lost.others, vote.error);
+    const others = othersKnown(this.#own, stored);
+    const lost = { others, retired: retiredVoters(stored), why: vote.error.message };
+    if (isUnreadable(vote.error)) await requireSource(this.#own, others, vote.error);
     announceLoss(this.#own, lost);
     return lost;
   }

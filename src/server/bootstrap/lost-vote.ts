@@ -25,6 +25,8 @@ const statusMs = 1_000;
 export interface LostVote {
   /** host:port of coordinators, or of servers that know them. */
   readonly others: readonly string[];
+  /** host:port of removed servers that the group has lost. Such a server may not know that, and then lacks all later decisions. */
+  readonly retired: readonly string[];
   readonly why: string;
 }
 
@@ -37,12 +39,9 @@ export function announceLoss(own: Starting, lost: LostVote): void {
 }
 
 /** Makes one attempt. Returns the obstacle; undefined: the store is replaced. */
-export async function replaceVote(
-  own: Starting,
-  { others, why }: LostVote,
-): Promise<LifeInput | undefined> {
+export async function replaceVote(own: Starting, lost: LostVote): Promise<LifeInput | undefined> {
   try {
-    await own.keeper.resetVote(own.dirs.coordinator, await rejoin(own, others, why));
+    await own.keeper.resetVote(own.dirs.coordinator, await rejoin(own, lost));
     return undefined;
   } catch (thrown) {
     const { reason, message } = KeychainError.from(thrown);
@@ -58,17 +57,18 @@ export function giveUpVote(own: Starting, { why }: LostVote, obstacle: string): 
 }
 
 /** Returns the records of the new store. A later call completes the work of one that was interrupted. */
-async function rejoin(
-  own: Starting,
-  others: readonly string[],
-  why: string,
-): Promise<readonly Put[]> {
+async function rejoin(own: Starting, { others, retired, why }: LostVote): Promise<readonly Put[]> {
   const { id, dirs, address, host, keeper } = own;
   const identityOf = (name: string): Put =>
     recordIdentity({ ...newIdentity('coordinator', name, host.random), startedAs: id });
   const quarantine = (): Promise<void> => keeper.quarantineVote(dirs.coordinator, why);
   const answers = await statusesAt(others, host);
-  const pair = pairIn(answers, address);
+  const isOutdated = ({ coordinators }: ClusterStatusResponse): boolean =>
+    coordinators.some((each) => retired.includes(each.address));
+  const pair = pairIn(
+    answers.filter((answer) => !isOutdated(answer)),
+    address,
+  );
   if (pair !== undefined) {
     await quarantine();
     return [identityOf(pair.ownId), ...recordSponsor(pair.ownId, pair.group, pair.sponsor)];
