@@ -1,6 +1,7 @@
 import { MemberState } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import { blockKey, blockPrefix, endOfPrefix } from '../../../src/log/engine/keys.js';
 import { nameOf } from '../../../src/log/engine/record.js';
+import { removedIn } from '../../../src/model/view.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import { objectKeys } from './alterations.js';
 import { canForget, canSpare } from './bearable-losses.js';
@@ -221,12 +222,26 @@ export const lyingDisk: Fault = (weather, random) => {
   });
 };
 
-/** A coordinator that the others can do without: they are a majority, with whole disks. */
+/** The coordinators, without those of removed servers that the group has lost. */
+function groupOf(cluster: SimCluster): readonly Place[] {
+  const view = cluster.ghost.decided;
+  const removed = view === undefined ? [] : removedIn(view).map(({ id }) => id);
+  const voting = (cluster.leader?.raft?.status.group.members ?? []).map(({ address }) => address);
+  return cluster
+    .of('coordinator')
+    .filter(({ machine }) => !removed.includes(machine.id) || voting.includes(machine.address));
+}
+
+/** The coordinators that the others can do without: those are a majority, with whole disks. */
+function spareCoordinators(cluster: SimCluster): readonly Place[] {
+  const group = groupOf(cluster);
+  const whole = cluster.wholeCoordinators.filter((place) => group.includes(place));
+  return whole.length - 1 > group.length / 2 ? whole : [];
+}
+
 function spareCoordinator(weather: Weather, random: SeededRandom): Place | undefined {
-  const { cluster } = weather;
-  const whole = cluster.wholeCoordinators;
-  const majority = Math.floor(cluster.of('coordinator').length / 2) + 1;
-  return whole.length - 1 < majority ? undefined : pickUp(weather, random, whole);
+  const spares = spareCoordinators(weather.cluster);
+  return spares.length === 0 ? undefined : pickUp(weather, random, spares);
 }
 
 /** A coordinator starts with an older copy of its folder. */
@@ -236,9 +251,7 @@ export const coordinatorGoesBack: Fault = (weather, random) => {
   const copy = place?.machine.copyStore(place);
   if (place === undefined || copy === undefined) return;
   const goBack = (): void => {
-    const isSpare = cluster.wholeCoordinators.includes(place) && canForget(cluster, place);
-    const majority = Math.floor(cluster.of('coordinator').length / 2) + 1;
-    if (!isSpare || cluster.wholeCoordinators.length - 1 < majority) return;
+    if (!spareCoordinators(cluster).includes(place) || !canForget(cluster, place)) return;
     weather.did('coordinator goes back', place.id, 'starts with an older copy of its folder');
     cluster.crash(place, false);
     place.disk = copy;
@@ -251,8 +264,8 @@ export const coordinatorGoesBack: Fault = (weather, random) => {
 /** A coordinator that the others can refill: they are a majority, or it is one of two. */
 function refillable(weather: Weather, random: SeededRandom): Place | undefined {
   const { cluster } = weather;
-  const all = cluster.of('coordinator');
-  if (all.some(({ machine }) => machine.replaces)) return undefined;
+  if (cluster.of('coordinator').some(({ machine }) => machine.replaces)) return undefined;
+  const all = groupOf(cluster);
   const isWholePair = all.length === 2 && all.every((place) => isVoterOfPair(cluster, place));
   return isWholePair ? random.pick(all) : spareCoordinator(weather, random);
 }
