@@ -112,7 +112,7 @@ export class Replication {
   startHeartbeats(beat: (lateMs: number) => NodeHeartbeat): void {
     const { coordinators, clock, timing } = this.#options;
     this.#heartbeats = new Heartbeats(
-      coordinators.addresses,
+      { addresses: coordinators.addresses, epoch: this.#context.state.seen?.epoch ?? 0 },
       this.#keepalive.dialer(coordinators.dialer, pings.heartbeat),
       clock,
       timing.heartbeatMs,

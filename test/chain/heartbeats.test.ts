@@ -1,40 +1,73 @@
-import t from 'tap';
+import t, { type Test } from 'tap';
 import { Heartbeats } from '../../src/chain/streams/heartbeats.js';
-import type { CoordinatorPush, NodeHeartbeat } from '../../src/gen/keychaindb/v1/coordinator.js';
+import type {
+  CoordinatorPush,
+  NodeHeartbeat,
+  View,
+} from '../../src/gen/keychaindb/v1/coordinator.js';
 import { FakeDialer } from '../support/fake-channel.js';
 import { beatOf } from '../support/heartbeats.js';
 import { ManualClock } from '../support/manual-clock.js';
 import { view } from '../support/views.js';
 
-t.test('a node stops beating to a spare that was named as a coordinator', async (t) => {
+function heartbeatsOf(t: Test, addresses: readonly string[], epoch = 0) {
   const dialer = new FakeDialer<NodeHeartbeat, CoordinatorPush>();
-  const beat = (): NodeHeartbeat => beatOf('a');
   const heartbeats = new Heartbeats(
-    ['c', 's:1'],
+    { addresses, epoch },
     dialer,
     new ManualClock(),
     100,
-    beat,
+    () => beatOf('a'),
     () => undefined,
   );
-  const toSpare = dialer.to('s:1');
-  dialer.to('c').handler.message({
-    view: view(1, 'a', 's~spare'),
-    coordinators: ['c'],
-    clusterId: new Uint8Array(0),
-    notice: '',
-    gone: false,
-    newestIncarnation: 0,
-  });
-  t.ok(toSpare.isClosed);
-  heartbeats.close();
+  t.teardown(() => heartbeats.close());
+  const rest = { clusterId: new Uint8Array(0), notice: '', gone: false, newestIncarnation: 0 };
+  return {
+    dialer,
+    heartbeats,
+    push: (from: string, view: View, coordinators: string[]) =>
+      dialer.to(from).handler.message({ ...rest, view, coordinators }),
+    isDialedAgain(address: string): boolean {
+      dialer.to(address).close('refused');
+      heartbeats.now();
+      return !dialer.to(address).isClosed;
+    },
+  };
+}
+
+t.test('a node stops dialing a spare that was named as a coordinator', async (t) => {
+  const { push, isDialedAgain } = heartbeatsOf(t, ['c', 's:1']);
+  t.ok(isDialedAgain('s:1'));
+  push('c', view(1, 'a', 's~spare'), ['c']);
+  t.same([isDialedAgain('s:1'), isDialedAgain('c')], [false, true]);
+});
+
+t.test('a node goes on beating to a coordinator that replays its time as a spare', async (t) => {
+  const { dialer, heartbeats, push } = heartbeatsOf(t, ['retired', 's:1']);
+  const stream = dialer.to('s:1');
+  push('s:1', view(1, 'a', 's~spare'), ['retired']);
+  heartbeats.now();
+  t.same([stream.isClosed, stream.sent.length], [false, 2]);
+});
+
+t.test('a view that is older than the stored one takes no coordinator away', async (t) => {
+  const { push, isDialedAgain } = heartbeatsOf(t, ['retired', 's:1'], 9);
+  push('s:1', view(1, 'a', 's~spare'), ['retired']);
+  t.ok(isDialedAgain('s:1'));
 });
 
 t.test('heartbeats out of turn do not hide that the timer is late', async (t) => {
   const clock = new ManualClock();
   const dialer = new FakeDialer<NodeHeartbeat, CoordinatorPush>();
   const beat = (lateMs: number): NodeHeartbeat => beatOf('a', { lateMs });
-  const heartbeats = new Heartbeats(['c'], dialer, clock, 100, beat, () => undefined);
+  const heartbeats = new Heartbeats(
+    { addresses: ['c'], epoch: 0 },
+    dialer,
+    clock,
+    100,
+    beat,
+    () => undefined,
+  );
   for (let times = 0; times < 3; times += 1) {
     await clock.pass(50);
     heartbeats.now();
@@ -48,20 +81,10 @@ t.test('heartbeats out of turn do not hide that the timer is late', async (t) =>
 t.test(
   'a coordinator that replays its log does not send a node back to retired ones',
   async (t) => {
-    const dialer = new FakeDialer<NodeHeartbeat, CoordinatorPush>();
-    const heartbeats = new Heartbeats(
-      ['retired'],
-      dialer,
-      new ManualClock(),
-      100,
-      () => beatOf('a'),
-      () => undefined,
-    );
-    const rest = { clusterId: new Uint8Array(0), notice: '', gone: false, newestIncarnation: 0 };
-    dialer.to('retired').handler.message({ ...rest, view: view(9, 'a'), coordinators: ['new'] });
+    const { heartbeats, push, isDialedAgain } = heartbeatsOf(t, ['retired']);
+    push('retired', view(9, 'a'), ['new']);
     heartbeats.now();
-    dialer.to('new').handler.message({ ...rest, view: view(1, 'a'), coordinators: ['retired'] });
-    t.notOk(dialer.to('new').isClosed);
-    heartbeats.close();
+    push('new', view(1, 'a'), ['retired']);
+    t.ok(isDialedAgain('new'));
   },
 );

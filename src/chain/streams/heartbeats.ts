@@ -10,18 +10,18 @@ import { DialedStreams } from './dialed-streams.js';
  */
 export class Heartbeats {
   #named: readonly string[];
-  /** The coordinators that were named at the start, and those that the group says it has. */
+  /** Those that are dialed: the coordinators that were named at the start, and those that the group says it has. */
   #addresses: readonly string[];
   readonly #streams: DialedStreams<NodeHeartbeat, CoordinatorPush>;
   readonly #beat: (lateMs: number) => NodeHeartbeat;
   readonly #cancel: Cancel;
   readonly #lateness: Lateness;
-  /** Of the newest view that came with addresses. */
-  #epoch = 0;
+  /** Of the newest view that was stored, or that came with addresses. */
+  #epoch: number;
 
   /** @param beat makes a heartbeat; `lateMs`: how late the timers of this process are */
   constructor(
-    addresses: readonly string[],
+    { addresses, epoch }: { readonly addresses: readonly string[]; readonly epoch: number },
     dialer: Dialer<NodeHeartbeat, CoordinatorPush>,
     clock: Clock,
     intervalMs: number,
@@ -30,6 +30,7 @@ export class Heartbeats {
   ) {
     this.#named = addresses;
     this.#addresses = addresses;
+    this.#epoch = epoch;
     this.#streams = new DialedStreams(dialer, (push) => {
       if (push.coordinators.length > 0) this.#follow(push);
       onPush(push);
@@ -47,7 +48,8 @@ export class Heartbeats {
   now(): void {
     if (this.#streams.isClosed) return;
     const beat = this.#beat(Math.round(this.#lateness.ms));
-    for (const address of this.#addresses) {
+    // Only a coordinator keeps such a stream open. One that replays its log may not name itself yet.
+    for (const address of new Set([...this.#addresses, ...this.#streams.addresses])) {
       const channel = this.#streams.to(address);
       if (channel.queued < 2) channel.send(beat);
     }
@@ -62,7 +64,6 @@ export class Heartbeats {
     const spares = view?.others.filter(({ spare }) => spare).map(({ address }) => address);
     this.#named = this.#named.filter((address) => spares?.includes(address) !== true);
     this.#addresses = [...new Set([...this.#named, ...coordinators])];
-    this.#streams.keepOnly(this.#addresses, 'no coordinator any more');
   }
 
   close(): void {
