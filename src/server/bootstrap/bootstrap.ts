@@ -254,12 +254,12 @@ async function requireSource(
 }
 
 /** R35: a server that knows its cluster starts without asking anybody. */
-async function serverMembership(
+export async function serverMembership(
   own: Starting,
   { vote, stored }: Found,
   admitted: Admitted | undefined,
 ): Promise<Membership> {
-  const coordinators = admitted?.coordinators ?? addressesToAsk(own, stored);
+  const coordinators = addressesToAsk(own, admitted?.coordinators ?? storedAddresses(stored));
   if (vote.state === 'member')
     return { coordinator: listedPlan(own, vote), coordinators: [own.address, ...coordinators] };
   await closeVote(vote);
@@ -283,13 +283,12 @@ function listedPlan({ id, address, dirs, servers }: Starting, store: VoteStore):
   };
 }
 
-/** One coordinator names the others. Of a long list all are asked only if the stored addresses may be outdated. */
+/** One coordinator names the others. Of a long list all are asked only if the known addresses may be outdated. */
 function addressesToAsk(
   { address, servers }: Starting,
-  stored: StoredCluster | undefined,
+  known: readonly string[],
 ): readonly string[] {
   const listed = inOrder(servers).map(([, at]) => at);
-  const known = storedAddresses(stored);
   const isCurrent = known.length > 0 && known.every((at) => listed.includes(at));
   const all = new Set([...(isCurrent ? listed.slice(0, coordinatorsMax) : listed), ...known]);
   return [...all].filter((at) => at !== address);
