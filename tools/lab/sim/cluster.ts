@@ -9,7 +9,7 @@ import {
   type FollowUp,
 } from '../../../src/gen/keychaindb/v1/chain.js';
 import { KVService } from '../../../src/gen/keychaindb/v1/kv.js';
-import { servingOf } from '../../../src/model/view.js';
+import { isKeptOut, servingOf } from '../../../src/model/view.js';
 import { type ClusterVerbs, retriedVerbs } from '../../../src/rpc/retry/cluster-verbs.js';
 import type { Acceptor } from '../../../src/rpc/streams/channel.js';
 import type { ProcessHost } from '../../../src/server/host.js';
@@ -274,6 +274,15 @@ export class SimCluster {
     if (this.isInstalling({ id }) && !isDrained) return;
     this.histories.newest.changes.asksToAdd(id);
     operator.addMember({ id, address, spare, expectedEpoch: 0 }, 1_000).catch(() => undefined);
+  }
+
+  /** A server that the installer has removed without learning it prints `member add`, and an operator runs that. */
+  undoRemovalsGivenUp(): void {
+    const coordinator = this.leader?.coordinator;
+    if (coordinator?.view === undefined) return;
+    for (const machine of this.#installer?.givenUp ?? [])
+      if (isKeptOut(coordinator.view, machine))
+        this.addMember(coordinator.operator, machine, false);
   }
 
   /** `chain min-copies`; 0 is the default. A refusal is ignored. */

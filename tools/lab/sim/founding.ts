@@ -33,7 +33,10 @@ export async function survivesFounding(
   cluster.startAll();
   await cluster.pass(settleMs);
   const facts = (): unknown => machines.map(({ raft }) => raft?.status.group);
-  const isOver = (): boolean => isComplete(cluster) || needsRecovery(cluster);
+  const isOver = (): boolean => {
+    cluster.undoRemovalsGivenUp();
+    return isComplete(cluster) || needsRecovery(cluster);
+  };
   await cluster.until('every server joins', isOver, { facts });
   if (isComplete(cluster) && !isGone()) {
     cluster.coverage.count('founding survived');

@@ -31,6 +31,8 @@ export class Installer {
   readonly unannounced = new Set<Machine>();
   /** The servers whose change has not ended. */
   readonly busy = new Set<Machine>();
+  /** The servers whose removal it has given up. A call without an answer may have removed them all the same. */
+  readonly givenUp = new Set<Machine>();
   readonly #cluster: Managed;
   readonly #random: SeededRandom;
   readonly #process: SimProcess;
@@ -109,7 +111,7 @@ export class Installer {
     }
   }
 
-  /** False: the cluster has refused. */
+  /** False: no call has succeeded. */
   async #remove(machine: Machine): Promise<boolean> {
     const cluster = this.#cluster;
     const view = cluster.ghost.decided;
@@ -133,6 +135,7 @@ export class Installer {
       cluster.coverage.count('server removed');
       return true;
     }
+    this.givenUp.add(machine);
     return false;
   }
 
