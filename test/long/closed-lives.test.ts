@@ -9,10 +9,13 @@ import { filesOf, tlsFlags } from '../../tools/lab/processes/command-lines.js';
 import { LogFolder } from '../../tools/log/folder.js';
 import { runProgram } from '../support/commands.js';
 import { clientFor, enableUsers, planLab, startLab } from '../support/labs.js';
+import { testDir } from '../support/test-dir.js';
 
 t.setTimeout(900_000);
 const login = { user: 'root', password: 'secret' };
 const patient = { timeoutMs: 30_000 };
+/** `recover` saves a backup there. */
+const cwd = testDir(t);
 const stranger = new SocketNetwork();
 t.teardown(() => stranger.close());
 
@@ -27,6 +30,7 @@ async function closedLab(t: Test, count = 3): Promise<Lab> {
 async function run(...words: string[]): Promise<string> {
   const { code, stdout, stderr } = await runProgram([process.execPath, main, ...words], {
     input: login.password,
+    cwd,
   });
   if (code !== 0) throw new Error(stderr);
   return stdout;
