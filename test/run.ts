@@ -1,11 +1,11 @@
 /*
  * Runs test files and ends on the line "N passed, N failed", which counts test cases:
  *
- *   node dist/test/run.js [--suite quick|default|long] [--group GROUP]… [--list] [--allow-skips TEXT,…] [PART OF A NAME…]
+ *   node dist/test/run.js [--suite quick|default|gate|long] [--group GROUP]… [--list] [--allow-skips TEXT,…] [PART OF A NAME…]
  *
  * Names select from all suites, and --group selects a group of test/long/groups.ts. --list only names the files.
  * With --allow-skips a skipped test fails, unless its reason contains one of the texts.
- * The variable ALLOW_SKIPS does the same for `npm cit`, which passes no arguments on.
+ * The variables TEST_SUITE and ALLOW_SKIPS stand for these flags under `npm cit`, which passes no arguments on.
  * Each file is a process of its own that speaks TAP; a file that ends without its plan, or too late, has failed.
  * The unit tests of a folder share one process, unless they are run by name.
  *
@@ -80,7 +80,7 @@ async function runFile(file: string): Promise<Cases> {
     env: { ...process.env, no_proxy: unproxied, TAP_TIMEOUT: `${fileMs / 1_000}` },
     stdio: ['ignore', 'pipe', 'pipe'],
   });
-  if (!clusters.includes(file) && child.pid !== undefined) setPriority(child.pid, nicenessOf(file));
+  if (!startsCluster(file) && child.pid !== undefined) setPriority(child.pid, nicenessOf(file));
   const timer = setTimeout(() => {
     child.kill('SIGKILL');
     // A program that the file has started may hold the pipes open.
@@ -108,20 +108,17 @@ async function runFile(file: string): Promise<Cases> {
   return outcome;
 }
 
-async function runAll(files: readonly string[], jobs: number): Promise<readonly Cases[]> {
-  // Unit tests are short. They come last, so that no core is idle at the end.
-  const waiting = files.toSorted((a, b) => Number(isUnitTest(a)) - Number(isUnitTest(b)));
+/** Runs one file after the other, until these queues are empty. Several lanes may share a queue. */
+async function lane(...queues: readonly string[][]): Promise<readonly Cases[]> {
   const outcomes: Cases[] = [];
-  const work = async (): Promise<void> => {
-    for (let file = waiting.shift(); file !== undefined; file = waiting.shift())
+  for (const queue of queues)
+    for (let file = queue.shift(); file !== undefined; file = queue.shift())
       outcomes.push(await runFile(file));
-  };
-  await Promise.all(Array.from({ length: jobs }, work));
   return outcomes;
 }
 
 function selected(): readonly string[] {
-  const ofSuite = filesOf((values.suite ?? 'default') as Suite);
+  const ofSuite = filesOf((values.suite ?? process.env['TEST_SUITE'] ?? 'default') as Suite);
   const named = names.flatMap((name) => {
     const found = allFiles().filter((file) => `${file}.test.js`.includes(name));
     if (found.length === 0) throw new Error(`no test file has "${name}" in its name`);
@@ -139,12 +136,18 @@ if (values.list) {
 const clusters = files.filter(startsCluster);
 const batches = batchesOf(names.length === 0 ? files.filter(isUnitTest) : []);
 const batched = [...batches.values()].flat();
+const simulations = files.filter(isSimulated);
 const others = [
   ...batches.keys(),
-  ...files.filter((file) => ![...clusters, ...batched].includes(file)),
+  ...files.filter((file) => ![...clusters, ...batched, ...simulations].includes(file)),
 ];
 const outcomes = (
-  await Promise.all([runAll(clusters, jobsOf(values.jobs)), runAll(others, availableParallelism())])
+  await Promise.all([
+    ...Array.from({ length: jobsOf(values.jobs) }, () => lane(clusters)),
+    ...Array.from({ length: availableParallelism() }, () => lane(others, simulations)),
+    // It uses the time in which the other files wait.
+    lane(simulations),
+  ])
 ).flat();
 const skipped = outcomes.flatMap((outcome) => outcome.skipped);
 const forbidden = skipped.filter((why) => allowedSkips?.every((text) => !why.includes(text)));

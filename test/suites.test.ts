@@ -16,7 +16,8 @@ t.test('every test file is in npm test, in test/ci, or in one group of test/long
   );
   const run = [...filesOf('default'), ...['ci', ...Object.keys(groups)].flatMap(filesOfGroup)];
   t.same(run.map((file) => `test/${file}.test.ts`).sort(), files.sort(), 'see test/long/groups.ts');
-  t.match(readFileSync(`${root}.ci/run`, 'utf8'), /^run npm cit$/m);
+  t.match(readFileSync(`${root}.ci/run`, 'utf8'), /^export TEST_SUITE=gate\nrun npm cit$/m);
+  t.same(filesOf('gate'), [...filesOf('default'), ...filesOfGroup('ci')].sort());
 });
 
 t.test('npm test runs the simulator and the search', async (t) => {

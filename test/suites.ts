@@ -6,7 +6,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { groups } from './long/groups.js';
 
-export type Suite = 'quick' | 'default' | 'long';
+export type Suite = 'quick' | 'default' | 'gate' | 'long';
 
 const sources = fileURLToPath(new URL('../../test/', import.meta.url));
 
@@ -26,6 +26,7 @@ export function allFiles(): readonly string[] {
 export function filesOf(suite: Suite): readonly string[] {
   return allFiles().filter((file) => {
     if (suite === 'quick') return isUnitTest(file);
+    if (suite === 'gate') return folderOf(file) !== 'long';
     return ['ci', 'long'].includes(folderOf(file)) === (suite === 'long');
   });
 }
