@@ -40,7 +40,7 @@ export const groups: Readonly<Record<string, readonly string[]>> = {
     'syncs',
     'work',
   ],
-  simulator: ['sim/seeds', 'sim/bad-links', 'sim/layouts', 'sim/etcd-streams'],
+  simulator: ['sim/seeds', 'sim/failover', 'sim/bad-links', 'sim/layouts', 'sim/etcd-streams'],
   lab: ['lost-write'],
   storage: [
     'blob-files',
