@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
 import ts from 'typescript';
+import { freeAddresses } from '../src/net/socket/free-ports.js';
 
 /* The package as an application finds it among its dependencies, and as a shell finds it in a checkout. */
 const root = fileURLToPath(new URL('../..', import.meta.url));
@@ -68,7 +69,7 @@ t.test(
       spawnSync('node', args, { cwd: root, env, encoding: 'utf8' });
     const stderr = /classic-level can't be loaded: .*s390x[\s\S]*Linux on x64 or arm64/;
     t.match(run('packaging/check-machine.mjs'), { status: 1, stderr });
-    const peer = '127.0.0.1:47912';
+    const [peer = ''] = await freeAddresses(1);
     const server = ['server', '--id', 's1', '--data-dir', t.testdir(), '--listen', '127.0.0.1:0'];
     server.push('--peer-listen', peer);
     t.match(run('dist/src/cmd/main.js', ...server), { status: 2, stderr });
