@@ -43,8 +43,10 @@ const allowedSkips = (values['allow-skips'] ?? process.env['ALLOW_SKIPS'])
   ?.split(',')
   .filter((text) => text !== '');
 /** On a busy machine the longest files take several times their usual time. Simulations get only the time that clusters leave. */
-const limitMsOf = (file: string): number =>
-  isSimulated(file) || ['ci/releases', 'ci/short-rounds'].includes(file) ? 3_600_000 : 900_000;
+function limitMsOf(file: string): number {
+  if (isSimulated(file)) return 3_600_000;
+  return ['ci/releases', 'ci/short-rounds'].includes(file) ? 1_800_000 : 900_000;
+}
 /**
  * Simulations have no real clock, and run at the lowest priority, like `log dump --follow`. Other files have real deadlines:
  * at that priority a busy cluster would stop them for half a second at a time.
