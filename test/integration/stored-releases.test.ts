@@ -32,7 +32,7 @@ async function hasAllData(t: Test, connectAs: (user: string) => KeychainClient):
 }
 
 t.test('each release with servers has fixtures', async (t) =>
-  t.same(versions, ['0.2.0', '0.3.0', '0.4.0', '0.5.0', previous.release]),
+  t.same(versions, ['0.2.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0', previous.release]),
 );
 
 for (const version of versions) {

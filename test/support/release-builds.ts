@@ -14,7 +14,7 @@ import { fileURLToPath } from 'node:url';
 
 export const root = fileURLToPath(new URL('../../../', import.meta.url));
 
-export const previous = { release: '0.6.0', commit: '39bd9ced' } as const;
+export const previous = { release: '0.7.0', commit: 'e5de0f7f' } as const;
 
 export const needsHistory = {
   skip:
