@@ -1,4 +1,4 @@
-# docker build -f packaging/docker/Dockerfile -t keychaindb:0.7.0 .
+# docker build -f packaging/docker/Dockerfile -t keychaindb:0.8.0 .
 FROM node:26-bookworm-slim AS build
 WORKDIR /source
 COPY package.json package-lock.json .npmrc ./

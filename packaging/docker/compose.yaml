@@ -4,7 +4,7 @@
 #   keychaindb status --endpoints 127.0.0.1:7401 --cacert certs/ca.crt --cert certs/admin.crt --key certs/admin.key
 # The servers share one volume with all keys, also that of the CA. For separate machines see docs/deploy.md.
 x-container: &container
-  image: keychaindb:0.7.0
+  image: keychaindb:0.8.0
   pull_policy: never
   init: true
   read_only: true

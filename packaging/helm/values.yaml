@@ -1,7 +1,7 @@
 # docs/kubernetes.md has the procedures. NAME is the name of the release, with "-keychaindb" appended unless it has that word.
 
 # Built from packaging/docker/Dockerfile.
-image: keychaindb:0.7.0
+image: keychaindb:0.8.0
 imagePullPolicy: IfNotPresent
 imagePullSecrets: []
 

@@ -118,7 +118,7 @@ spec:
             matchLabels: { app.kubernetes.io/name: keychaindb }
       containers:
         - name: server
-          image: "keychaindb:0.7.0"
+          image: "keychaindb:0.8.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false

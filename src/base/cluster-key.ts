@@ -8,9 +8,6 @@ export interface ClusterKey {
   readonly drawnAt: number;
 }
 
-/** From this record level on, every member can take a key. */
-export const recordLevelOfKeys = 5;
-
 /** A public name for a key. That of an older key sorts first. */
 export function keyName({ drawnAt, secret }: ClusterKey): string {
   const hash = createHash('sha256').update(secret).digest('hex').slice(0, 16);

@@ -8,4 +8,4 @@
 export const recordLevelKnown = 5;
 
 /** The level of the previous release, which every peer reads. No node serves in a lower view, and a leader raises one first. */
-export const recordLevelFloor = 4;
+export const recordLevelFloor = 5;

@@ -1,8 +1,6 @@
 import { noBytes } from '../base/bytes.js';
-import { KeychainError } from '../base/errors.js';
 import { uint32Max } from '../base/limits.js';
 import type { ChangeQuotaRequest, ListQuotasRequest } from '../gen/keychaindb/v1/kv.js';
-import { needsUpgrade } from '../model/operations/lookup.js';
 import { bytesOf, wholeOf } from '../model/operations/transaction.js';
 import type {
   FolderOptions,
@@ -23,7 +21,7 @@ const anyName = /./;
 export function usageMethod(operations: Operations): KeychainClient['usage'] {
   return async (prefix = noBytes, options = {}) => {
     const request = { prefix: bytesOf(prefix, 'prefix'), ...readOf(options) };
-    return operations.run('usage', request, options).catch(explainOlderProxy);
+    return operations.run('usage', request, options);
   };
 }
 
@@ -33,7 +31,7 @@ export function quotaMethods(operations: Operations): QuotaClient {
     options: OperationOptions | undefined,
   ): Promise<void> => {
     const request = { change, request: undefined };
-    await operations.run('changeQuota', request, options).catch(explainOlderProxy);
+    await operations.run('changeQuota', request, options);
   };
   return {
     async set(prefix, limits, options) {
@@ -48,8 +46,7 @@ export function quotaMethods(operations: Operations): QuotaClient {
     },
     remove: async (prefix, options) =>
       change({ $case: 'remove', value: bytesOf(prefix, 'prefix') }, options),
-    list: async (options = {}) =>
-      operations.run('listQuotas', readOf(options), options).catch(explainOlderProxy),
+    list: async (options = {}) => operations.run('listQuotas', readOf(options), options),
   };
 }
 
@@ -59,10 +56,4 @@ function limitOf(limit: number | undefined, field: string): number | undefined {
 
 function readOf({ limit = 0, node = '', local = false }: FolderOptions): ListQuotasRequest {
   return { limit: wholeOf(limit, 'limit', uint32Max), node: nodeOf(node), local };
-}
-
-/** A proxy that does not know an operation takes the request for a malformed one. */
-function explainOlderProxy(thrown: unknown): never {
-  const { reason, metadata } = KeychainError.from(thrown);
-  throw reason === 'BAD_REQUEST' && metadata['field'] === 'operation' ? needsUpgrade() : thrown;
 }

@@ -26,7 +26,6 @@ import {
   type View,
 } from '../gen/keychaindb/v1/coordinator.js';
 import type { GroupMember } from '../gen/keychaindb/v1/log.js';
-import { rulesOf } from '../migrate/registry-rules.js';
 import {
   answersClients,
   etcdMembersOf,
@@ -99,10 +98,6 @@ export class Operator {
     await this.#learns(0, timeoutMs);
     const { view } = this.#options.registry.state;
     checkNamed('id', [request.id], view);
-    if (!rulesOf(view).listsRemoved) {
-      const message = 'the cluster has not finished its upgrade: use `keychaindb member add`';
-      throw new KeychainError('VERSION_UNKNOWN', message);
-    }
     await this.#command({ $case: 'readmitMember', value: request }, timeoutMs);
   }
 

@@ -211,8 +211,7 @@ export class CoordinatorHandle {
       propose: ({ command }) => this.#propose(command),
       createCluster: () => {
         const clusterId = foundedId?.byteLength ? foundedId : random.bytes(16);
-        // Without `strictFlags`, a server of 0.6.0 admits clients without a certificate.
-        const first = { clusterId, chainId: 1, strictFlags: true, records: foundedRecords };
+        const first = { clusterId, chainId: 1, records: foundedRecords };
         const value = { ...first, founders: foundedRecords ? this.#known().founders : [] };
         this.#propose({ command: { $case: 'createCluster', value } });
       },

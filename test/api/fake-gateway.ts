@@ -247,7 +247,6 @@ function coordinatorsOf(fake: Backend): ClusterVerbs {
         strangers: [],
         evictions: [],
       }),
-    removeServer: (id) => changesOf(fake).removeMember({ id, expectedEpoch: 0 }),
     readmitMember: () => Promise.resolve(),
     transferLeadership: (id) => Promise.resolve(id === '' ? 'c-2' : id),
     snapshotCluster: () => Promise.reject(new Error('not asked here')),

@@ -50,7 +50,7 @@ async function statusNow(): Promise<{ readonly code: number; readonly report: St
 const refusalsIn = (log: string): number => log.match(/"VERSION_UNKNOWN"/g)?.length ?? 0;
 
 t.test('a node of a newer minor version joins, serves, and leaves', async (t) => {
-  await startNode('newer', { major: 1, minor: 7 });
+  await startNode('newer', { major: 1, minor: 8 });
   await lab.until('both serve', ({ members }) => {
     const serving = members.filter(({ state }) => state === MemberState.SERVING);
     return serving.length === 2;
@@ -96,7 +96,7 @@ t.test('a node of another major version is refused, and status says so', async (
   t.match(metrics, /^keychaindb_peers_refused\{[^}]*\} 1$/m);
   await lab.kill('next', 'SIGTERM');
 
-  await startNode('next', { major: 1, minor: 5 });
+  await startNode('next', { major: 1, minor: 6 });
   await lab.client().removeMember('newer');
   await lab.serving(['node-1', 'next']);
   while (now.code !== 0) now = await statusNow();
@@ -107,8 +107,8 @@ t.test('a node of another major version is refused, and status says so', async (
 t.test(
   'a node of a release before the previous one is refused, and both name the remedy',
   async (t) => {
-    await startNode('old', { major: 1, minor: 4 });
-    const remedy = /a rolling upgrade starts from release 0\.6\.0: install that on node old/;
+    await startNode('old', { major: 1, minor: 5 });
+    const remedy = /a rolling upgrade starts from release 0\.7\.0: install that on node old/;
     const { problems } = await lab.status('proxy-1', (report) =>
       report.problems.some(({ id }) => id === 'node old'),
     );

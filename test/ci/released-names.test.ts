@@ -65,10 +65,7 @@ t.test(
 
 t.test('so is every pinned name, and every route of the manual', needsHistory, async (t) => {
   // test/ci/released-protos compares the protos.
-  const pinned = [...pinnedNames(previousBuild())].filter(
-    // The release has pinned a name of the console's session storage as a header.
-    (name) => !name.startsWith('proto ') && name !== 'header keychaindb-samples',
-  );
+  const pinned = [...pinnedNames(previousBuild())].filter((name) => !name.startsWith('proto '));
   t.same(goneInSilence(pinned, lastingNames(root, program())), []);
   const routesIn = (checkout: string): readonly string[] =>
     readFileSync(join(checkout, 'docs/reference/http.md'), 'utf8').match(

@@ -3,9 +3,6 @@ import { join } from 'node:path';
 import t from 'tap';
 import { needsHistory, previousBuild, root } from '../support/release-builds.js';
 
-/** Only the store used this message, and it does without. */
-const removedMessages = /message "IndexedVersion" was deleted/;
-
 /** What `buf breaking` finds. Its rules for files include the JSON names. */
 function breaks(now: string, against: string): readonly string[] {
   const buf = join(root, 'node_modules/.bin/buf');
@@ -19,9 +16,6 @@ function breaks(now: string, against: string): readonly string[] {
 }
 
 t.test('the protos break nothing that the previous release has', needsHistory, async (t) => {
-  t.same(
-    breaks(root, previousBuild()).filter((message) => !removedMessages.test(message)),
-    [],
-  );
+  t.same(breaks(root, previousBuild()), []);
   t.match(breaks(previousBuild(), root).join(), /reserved/, 'the comparison finds differences');
 });

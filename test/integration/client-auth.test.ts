@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import type { StatusReport } from '../../src/api/status/report.js';
 import { connect, KeychainError } from '../../src/client/client.js';
-import { readSnapshot, statusOf, writeSnapshot } from '../../src/copy/backup/snapshot-file.js';
 import type { Lab } from '../../tools/lab/processes/cluster.js';
 import { filesOf, tlsFlags } from '../../tools/lab/processes/command-lines.js';
 import { restoreInto, runVerb } from '../../tools/lab/processes/restored.js';
@@ -75,34 +74,14 @@ t.test('a new cluster needs a certificate, and takes it for no login', async (t)
   t.same(await refusals(lab), asEtcd);
   t.same(await problems(lab), []);
   await asRoot(lab, 'snapshot', 'save', backup);
-  t.same(
-    await refusals(await restored(t, 'restored', backup)),
-    asEtcd,
-    'and so does its restored backup',
-  );
 
   await restartWith(lab, (id) => [...tlsFlags(lab, id), '--client-cert-optional']);
   t.same(await refusals(lab), lenient, 'unless certificates are optional');
 });
 
-t.test('the flags mean the same after the restore of a backup from before 0.4.0', async (t) => {
-  const older = join(dir, 'older.backup');
-  await writeSnapshot(older, async (write) => {
-    for await (const part of readSnapshot(backup)) {
-      await write(
-        part.$case === 'begin'
-          ? { ...part, value: { ...part.value, strictFlags: undefined } }
-          : part,
-      );
-    }
-  });
-  const lab = await restored(t, 'older', older);
+t.test('the flags mean the same after a restore', async (t) => {
+  const lab = await restored(t, 'again', backup);
   t.same(await refusals(lab), asEtcd);
-  await asRoot(lab, 'snapshot', 'save', older);
-  t.ok(
-    (await statusOf(older)).strictFlags,
-    'and also for a server of 0.6.0 that restores its backup',
-  );
 
   await restartWith(lab, (id) => [...tlsFlags(lab, id), '--client-cert-auth']);
   t.same(await refusals(lab), { ...lenient, password: 'CERTIFICATE_NEEDED' });

@@ -33,7 +33,10 @@ const directories = {
 const clusters = {
   runs: async () => undefined,
   'has removed s3': (world) =>
-    world.done('s3 is removed', world.operator().removeServer('s3', 3_000)),
+    world.done(
+      's3 is removed',
+      world.operator().removeMember({ id: 's3', expectedEpoch: 0 }, 3_000),
+    ),
   'has only s1': async (world) => world.crash({ id: 's2' }, false),
 } satisfies Record<string, (world: Script) => Promise<unknown>>;
 

@@ -86,7 +86,7 @@ t.test('two of three servers are lost', async (t) => {
   t.ok(seconds < 30, `writes go on ${seconds.toFixed(1)} s after the command began`);
   t.ok(revision > 2 ** 30, 'no revision of the lost servers is used again');
   const saved = await statusOf(join(lab.dir, JSON.parse(stdout).backup));
-  t.match(saved, { users: 2, mayBeBehind: true, strictFlags: true });
+  t.match(saved, { users: 2, mayBeBehind: true });
   await t.rejects(lab.clientOf('s1').get('after'), 'a client still needs a user');
 
   lab.start('s3');

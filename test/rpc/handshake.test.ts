@@ -17,10 +17,10 @@ import { ManualClock } from '../support/manual-clock.js';
 
 /* Processes of different versions on this machine. */
 
-const current = { major: 1, minor: 6 };
-const previous = { major: 1, minor: 5 };
-const tooOld = { major: 1, minor: 4 };
-const newerMinor = { major: 1, minor: 7 };
+const current = { major: 1, minor: 7 };
+const previous = { major: 1, minor: 6 };
+const tooOld = { major: 1, minor: 5 };
+const newerMinor = { major: 1, minor: 8 };
 const newerMajor = { major: 2, minor: 0 };
 
 interface Teardown {
@@ -162,7 +162,7 @@ t.test(
   'a release before the previous one is refused on either side, with the remedy',
   async (t) => {
     const remedy =
-      /a rolling upgrade starts from release 0\.6\.0: install that on node old and all others first/;
+      /a rolling upgrade starts from release 0\.7\.0: install that on node old and all others first/;
     const [own, old] = [side('node own', current), side('node old', tooOld)];
     const { address, heard } = await accepting(t, own);
     t.notOk(own.handshake.hearsOlderPeer);

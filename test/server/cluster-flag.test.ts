@@ -89,7 +89,8 @@ t.test('two empty servers wait, and a disk that returns ends the wait', async (t
 
 t.test('three servers become one, and three again', async (t) => {
   const { servers, s1, s2, s3 } = await founded();
-  for (const { id } of [s3, s2]) await done(servers, servers.operator().removeServer(id, 1_000));
+  for (const { id } of [s3, s2])
+    await done(servers, servers.operator().removeMember({ id, expectedEpoch: 0 }, 1_000));
   await servers.pass(5_000);
   t.equal(groupAt(s1), 's1', 'a removed server stays out while it runs');
   servers.crash(s2, true);
@@ -115,7 +116,10 @@ t.test('a server without a vote takes a free one, without a restart', async (t) 
   const leaving = ['s2', 's3', 's4', 's5'].map((id) => servers.add(id));
   await startAll(servers);
   for (const machine of leaving) {
-    await done(servers, servers.operator().removeServer(machine.id, 1_000));
+    await done(
+      servers,
+      servers.operator().removeMember({ id: machine.id, expectedEpoch: 0 }, 1_000),
+    );
     servers.crash(machine, true);
   }
   await servers.until('s6 votes', () => isComplete(servers, [s1, s6]), wait);
@@ -135,7 +139,7 @@ t.test('servers take the addresses of each other', async (t) => {
   [s2.address, s3.address] = [s3.address, 'nowhere:1'];
   servers.start(s2);
   await servers.pass(5_000);
-  await done(servers, servers.operator().removeServer('s3', 1_000));
+  await done(servers, servers.operator().removeMember({ id: 's3', expectedEpoch: 0 }, 1_000));
   t.ok(isComplete(servers, [s1, s2]), 'a removal spares the server that has the address now');
 });
 

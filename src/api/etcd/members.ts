@@ -202,7 +202,7 @@ async function remove(view: View, target: string, options: MemberOptions): Promi
   const listed = nodesOf(view).find(({ id }) => memberIdIn(view, id) === target);
   const removed = removedIn(view).find(({ id, etcdId }) => (etcdId ?? memberIdOf(id)) === target);
   const id = (listed ?? removed)?.id;
-  if (id !== undefined) await options.coordinators.removeServer(id, changeMs);
+  if (id !== undefined) await options.coordinators.removeMember({ id, expectedEpoch: 0 }, changeMs);
   if (listed === undefined) throw etcdError('memberNotFound');
   return {};
 }

@@ -295,7 +295,9 @@ export const member = group('member', 'List, add and remove servers.', [
           `Once ${id} is removed, the cluster has one server fewer. If ${id} is only down, start it instead.`,
           flags,
         );
-        await ask(client, flags, (verbs) => verbs.removeServer(id, flags.timeout));
+        await ask(client, flags, (verbs) =>
+          verbs.removeMember({ id, expectedEpoch: 0 }, flags.timeout),
+        );
         sayDone(flags, `${id} was removed: stop its service, and delete its data directory`);
       }
     },

@@ -86,7 +86,7 @@ async function trimCluster(sizes: Sizes, given: TrimFlags): Promise<readonly str
     await removeAll(
       ids ?? [],
       async (id) => {
-        await verbs.removeServer(id, flags.timeout);
+        await verbs.removeMember({ id, expectedEpoch: 0 }, flags.timeout);
         say(`${id} was removed: stop it, and delete its data directory`);
       },
       () => surplusServers(verbs, sizes, flags.timeout),

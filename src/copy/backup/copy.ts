@@ -203,7 +203,7 @@ async function othersOf(client: CopiedCluster): Promise<SavedOthers> {
   return { leases: leases.map(({ id, ttlSeconds }) => ({ id, ttlSeconds })), users };
 }
 
-/** The first part of a backup. Without `strictFlags`, a cluster that 0.6.0 restores from it admits clients without a certificate. */
+/** The first part of a backup. */
 export function beginOf(clusterId: Uint8Array): Part {
-  return { $case: 'begin', value: { clusterId, version: version(), strictFlags: true } };
+  return { $case: 'begin', value: { clusterId, version: version() } };
 }

@@ -73,7 +73,7 @@ export function* etcdPartsOf(
         ...passwordWarnings(accounts),
       ])
         warn(text);
-    yield { $case: 'begin', value: { clusterId: noBytes, version, strictFlags: true } };
+    yield { $case: 'begin', value: { clusterId: noBytes, version } };
     const keys = yield* keyParts(inKeyOrder(file, recordsIn(bolt)));
     const compactedRevision = compactedRevisionOf(bolt);
     const [last] = bolt.descending('key');

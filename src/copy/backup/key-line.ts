@@ -10,7 +10,6 @@ import type { RangeEntry } from '../../gen/keychaindb/v1/kv.js';
 /** The whole export of no keys. An empty file is what a failed export leaves. */
 export const noKeysLine = '{"keys":0}';
 
-/** `import` of 0.6.0 ignores fields of these names. */
 export interface LineMarks {
   /** Of the key's lease. */
   readonly secondsLeft?: number | undefined;

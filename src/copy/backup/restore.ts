@@ -93,7 +93,6 @@ export function restoredView(
   return {
     ...emptyRegistry.view,
     ...origin,
-    strictFlags: true,
     epoch: 2,
     records: recordLevelKnown,
     members: [{ ...member, ...serving }],

@@ -101,5 +101,5 @@ function savedStateOf(view: StateView): SavedState {
     id,
     ttlSeconds,
   }));
-  return { clusterId: view.clusterId, strictFlags: true, leases };
+  return { clusterId: view.clusterId, leases };
 }

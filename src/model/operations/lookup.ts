@@ -171,10 +171,7 @@ export function whyTooNew(
   view: { readonly records: number },
 ): KeychainError | undefined {
   const { recordLevel = 0 } = operationOf(asked);
-  return view.records < recordLevel ? needsUpgrade() : undefined;
-}
-
-export function needsUpgrade(): KeychainError {
+  if (view.records >= recordLevel) return undefined;
   const message =
     'a server of the cluster runs an older release, which lacks this operation: upgrade all servers, or remove those that are gone; `keychaindb status` shows their versions. Nothing was applied';
   return new KeychainError('VERSION_UNKNOWN', message);

@@ -71,13 +71,6 @@ export function retriedVerbs(options: ClusterVerbsOptions) {
     /** The status that the nodes report of themselves. */
     chainStatus: (timeoutMs: number) => call(service.chainStatus, {}, timeoutMs),
     removeMember: change(service.removeMember),
-    /** As `removeMember`, for a caller that counts on the end of the vote. */
-    async removeServer(id: string, timeoutMs: number): Promise<void> {
-      if ((await call(service.removeMember, { id, expectedEpoch: 0 }, timeoutMs)).isComplete)
-        return;
-      const message = `a server of 0.6.0 has removed the node ${id}, but not its vote: ask again at an upgraded server`;
-      throw new KeychainError('OUTCOME_UNKNOWN', message);
-    },
     /** Adds a coordinator. It has no vote until it has caught up. */
     joinCluster: (id: string, address: string, timeoutMs: number) =>
       change(service.joinCluster)({ id, address }, timeoutMs),

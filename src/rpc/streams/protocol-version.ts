@@ -9,10 +9,10 @@ export interface ProtocolVersion {
   readonly minor: number;
 }
 
-export const protocolVersion: ProtocolVersion = { major: 1, minor: 6 };
+export const protocolVersion: ProtocolVersion = { major: 1, minor: 7 };
 
 /** A rolling upgrade starts from this release. */
-const previous = { release: '0.6.0', major: 1, minor: 5 } as const;
+const previous = { release: '0.7.0', major: 1, minor: 6 } as const;
 
 /** A process, and the version that it says it speaks. */
 export interface Speaker {

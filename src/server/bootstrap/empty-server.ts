@@ -1,6 +1,5 @@
 import { toHex } from '../../base/bytes.js';
 import { pause } from '../../base/clock.js';
-import { recordLevelOfKeys } from '../../base/cluster-key.js';
 import { KeychainError } from '../../base/errors.js';
 import { recordLevelKnown } from '../../base/record-level.js';
 import { type MeetRequest, type MeetResponse, RaftService } from '../../gen/keychaindb/v1/raft.js';
@@ -210,7 +209,7 @@ export class EmptyServer {
         await folder.raiseFormat(formatOfRecords(records));
         await folder.joinAs(id, pledge);
       });
-    if (config.node?.needsKey && records >= recordLevelOfKeys) keys.closeAtOnce();
+    if (config.node?.needsKey) keys.closeAtOnce();
     life$.next({ type: 'Founded', clusterId: pledge });
     return { coordinators: voters.map(([, address]) => address), isSpare: false };
   }

@@ -1,5 +1,4 @@
 import { pause } from '../../base/clock.js';
-import { recordLevelOfKeys } from '../../base/cluster-key.js';
 import { KeychainError } from '../../base/errors.js';
 import { MemberState, type View } from '../../gen/keychaindb/v1/coordinator.js';
 import { KeyExchangeService } from '../../gen/keychaindb/v1/key.js';
@@ -14,9 +13,12 @@ const pollMs = 25;
 /** A client repeats its write after `writeAttemptMs`, and the repetition would need a login. */
 const waitMsMax = 0.8 * writeAttemptMs;
 
+const keylessProxy =
+  'users stay off: with them the peer ports close, and a separate proxy gets no cluster key. Give the cluster peer certificates first (docs/security.md)';
+
 /**
  * K1: `auth enable` waits for the peer ports to close, but not beyond `waitMsMax`: its success does not prove that they have.
- * It is refused where it would leave them open, or cut this proxy off.
+ * It is refused where it would cut this proxy off.
  * @param isOfServer the proxy gets the key from its server
  */
 export function closing(
@@ -26,9 +28,8 @@ export function closing(
 ): Enabling | undefined {
   if (host.handshake.keys === undefined) return undefined;
   return async (asked, enable) => {
-    const why = whyNot(isOfServer, host.hasPeerTls === true, viewOf());
-    if (why !== '')
-      return errorResult(asked.id, new KeychainError('BAD_REQUEST', `users stay off: ${why}`));
+    if (!isOfServer && host.hasPeerTls !== true)
+      return errorResult(asked.id, new KeychainError('BAD_REQUEST', keylessProxy));
     const until = host.clock.monotonic() + waitMsMax;
     const result = await enable();
     const view = viewOf();
@@ -38,14 +39,6 @@ export function closing(
     await Promise.all(addresses.map((address) => untilClosed(address, until, host)));
     return result;
   };
-}
-
-function whyNot(isOfServer: boolean, hasCertificate: boolean, view: View | undefined): string {
-  if (!isOfServer && !hasCertificate)
-    return 'with them the peer ports close, and a separate proxy gets no cluster key. Give the cluster peer certificates first (docs/security.md)';
-  if (view !== undefined && view.records < recordLevelOfKeys)
-    return 'the peer ports would stay open, because a member runs an older release. Finish the upgrade first';
-  return '';
 }
 
 /** Gives up on a process that does not answer. @param until monotonic milliseconds */

@@ -2,7 +2,6 @@ import { BehaviorSubject, type Observable, Subject, Subscription } from 'rxjs';
 import { replacementReportedMs } from '../../api/status/life-problems.js';
 import { equalBytes, toHex } from '../../base/bytes.js';
 import { pause } from '../../base/clock.js';
-import { recordLevelOfKeys } from '../../base/cluster-key.js';
 import { isDamage, KeychainError } from '../../base/errors.js';
 import { version } from '../../base/version.js';
 import { ClusterClock } from '../../chain/cluster-clock.js';
@@ -286,8 +285,7 @@ export class NodeRole {
   /** K1. */
   #closeIfNeeded({ ledger, seen }: NodeState): void {
     const { needsKey, keys } = this.#plan;
-    if ((needsKey || ledger.committedUsers.enabled) && seen && seen.records >= recordLevelOfKeys)
-      keys.close();
+    if ((needsKey || ledger.committedUsers.enabled) && seen !== undefined) keys.close();
   }
 
   #optionsOf(identity: NodeOptions['identity'], { log, records }: Store): NodeOptions {

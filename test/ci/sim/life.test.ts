@@ -63,7 +63,10 @@ story('a server stops, is removed, and returns', {}, async (world) => {
   stop();
   await stopped();
   await complete(world);
-  await world.done('s3 is removed', world.operator().removeServer('s3', 3_000));
+  await world.done(
+    's3 is removed',
+    world.operator().removeMember({ id: 's3', expectedEpoch: 0 }, 3_000),
+  );
   await takes(world, 'its roles are closed after its removal');
   stop();
   await stopped();

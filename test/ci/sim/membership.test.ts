@@ -65,7 +65,10 @@ t.test('the machine that replaces one of five gets its vote', async (t) => {
   const serves = () => servingOf(cluster.ghost.decided).some(({ id }) => id === added.id);
   await cluster.until('s6 serves', serves);
   t.equal(added.raft, undefined, 'five have a vote');
-  await cluster.done('s2 is removed', cluster.operator().removeServer(lost.id, 2_000));
+  await cluster.done(
+    's2 is removed',
+    cluster.operator().removeMember({ id: lost.id, expectedEpoch: 0 }, 2_000),
+  );
   const left = cluster.machines.filter((machine) => machine !== lost);
   await cluster.until('s6 votes', () => isComplete(cluster, left));
   for (const id of ['s1', 's3']) cluster.crash(cluster.named(id), true);
@@ -75,7 +78,10 @@ t.test('the machine that replaces one of five gets its vote', async (t) => {
 t.test('of two servers, none acknowledges alone', async (t) => {
   const cluster = new Script(4);
   await cluster.begin();
-  await cluster.done('s3 is removed', cluster.operator().removeServer('s3', 2_000));
+  await cluster.done(
+    's3 is removed',
+    cluster.operator().removeMember({ id: 's3', expectedEpoch: 0 }, 2_000),
+  );
   cluster.crash(cluster.named('s3'), true);
   await cluster.written();
   t.equal(cluster.ghost.decided?.minCopies, 2);

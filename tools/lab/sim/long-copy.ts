@@ -79,7 +79,7 @@ async function strike(
     // The cluster refuses if too few copies would be left.
     const removal = cluster
       .operator()
-      .removeServer(victim.id, 2_000)
+      .removeMember({ id: victim.id, expectedEpoch: 0 }, 2_000)
       .catch(() => undefined);
     return cluster.done('the removal is decided', removal);
   }

@@ -73,9 +73,8 @@ export class LostQuorum {
     const restarted = lost.find(({ raft }) => raft === undefined) ?? kept;
     cluster.crash(restarted, false);
     await this.bringBack([restarted]);
-    const { revision, decided } = cluster.ghost;
+    const { revision } = cluster.ghost;
     check(revision > former.ghost.revision + 2 ** 29, 'recovery', 'no revision is used again');
-    check(decided?.strictFlags === true, 'recovery', 'flags keep their meaning');
     for (const { id, quarantined } of servers.filter((m) => m !== kept && !emptied.includes(m)))
       check(quarantined.includes(former.id), 'recovery', 'old data is quarantined', { id });
     cluster.coverage.count('quorum recovered');

@@ -28,7 +28,7 @@ function removeThenAdd(
   };
   cluster
     .operator()
-    .removeServer(machine.id, 1_000)
+    .removeMember({ id: machine.id, expectedEpoch: 0 }, 1_000)
     .then(() => cluster.schedule.after(after, add), refused);
 }
 

@@ -24,8 +24,6 @@ export interface SnapshotBegin {
   readonly clusterId: Uint8Array;
   /** Of the program that wrote the file. */
   readonly version: string;
-  /** As View's. The restored cluster keeps it. */
-  readonly strictFlags?: boolean | undefined;
 }
 
 /** A later part replaces what earlier parts say of a key: clients have written it meanwhile. */
@@ -164,7 +162,7 @@ export const SnapshotPart: MessageFns<SnapshotPart> = {
 };
 
 function createBaseSnapshotBegin(): SnapshotBegin {
-  return { clusterId: noBytes, version: "", strictFlags: undefined };
+  return { clusterId: noBytes, version: "" };
 }
 
 export const SnapshotBegin: MessageFns<SnapshotBegin> = {
@@ -174,9 +172,6 @@ export const SnapshotBegin: MessageFns<SnapshotBegin> = {
     }
     if (message.version !== "") {
       writer.string(18, message.version);
-    }
-    if (message.strictFlags !== undefined) {
-      writer.bool(24, message.strictFlags);
     }
     return writer;
   },
@@ -208,14 +203,6 @@ export const SnapshotBegin: MessageFns<SnapshotBegin> = {
             }
 
             message.version = reader.string();
-            continue;
-          }
-          case 3: {
-            if (tag !== 24) {
-              break;
-            }
-
-            message.strictFlags = reader.bool();
             continue;
           }
         }

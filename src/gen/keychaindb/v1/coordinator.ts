@@ -185,7 +185,7 @@ export interface View {
   readonly recoveredEpoch?:
     | number
     | undefined;
-  /** Written for servers of 0.6.0: without it they admit clients without a certificate despite --trusted-ca-file. */
+  /** Nothing reads it. Logs of the releases 0.4.0 to 0.7.0 set it, and it counts in the hash of their registry. */
   readonly strictFlags?:
     | boolean
     | undefined;
@@ -346,7 +346,7 @@ export interface RemoveMemberRequest {
 }
 
 export interface RemoveMemberResponse {
-  /** No vote of the member is left. A coordinator of 0.6.0 removes only the node, and does not set this. */
+  /** Always true: no vote of the member is left. Release 0.7.0 reports an unknown outcome without it. */
   readonly isComplete?: boolean | undefined;
 }
 

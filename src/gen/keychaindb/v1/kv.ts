@@ -161,7 +161,7 @@ export interface RangeResponse {
   readonly time?:
     | number
     | undefined;
-  /** Of the records of the keys in `count`, as a quota counts them. Absent: the request lacks `sizes`, or the node is of 0.6.0. */
+  /** Of the records of the keys in `count`, as a quota counts them. Absent: the request lacks `sizes`. */
   readonly bytes?: number | undefined;
   readonly served: Served | undefined;
 }
@@ -692,8 +692,6 @@ export interface SavedState {
   readonly clusterId: Uint8Array;
   /** Only id and TTL are set. */
   readonly leases: readonly LeaseStatus[];
-  /** As in View. */
-  readonly strictFlags?: boolean | undefined;
 }
 
 export interface UserStatus {
@@ -5796,7 +5794,7 @@ export const GetAuthResponse: MessageFns<GetAuthResponse> = {
 };
 
 function createBaseSavedState(): SavedState {
-  return { clusterId: noBytes, leases: [], strictFlags: undefined };
+  return { clusterId: noBytes, leases: [] };
 }
 
 export const SavedState: MessageFns<SavedState> = {
@@ -5806,9 +5804,6 @@ export const SavedState: MessageFns<SavedState> = {
     }
     for (const v of message.leases) {
       LeaseStatus.encode(v!, writer.fork(18)).join();
-    }
-    if (message.strictFlags !== undefined) {
-      writer.bool(24, message.strictFlags);
     }
     return writer;
   },
@@ -5840,14 +5835,6 @@ export const SavedState: MessageFns<SavedState> = {
             }
 
             reader.countItem(); message.leases.push(LeaseStatus.decode(reader, reader.uint32()));
-            continue;
-          }
-          case 3: {
-            if (tag !== 24) {
-              break;
-            }
-
-            message.strictFlags = reader.bool();
             continue;
           }
         }

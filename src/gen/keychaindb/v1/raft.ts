@@ -52,7 +52,7 @@ export interface MeetResponse {
   readonly isWitness?:
     | boolean
     | undefined;
-  /** The newest level of records that it reads. Release 0.6.0 names none. */
+  /** The newest level of records that it reads. */
   readonly records?: number | undefined;
 }
 

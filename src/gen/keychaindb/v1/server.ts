@@ -44,7 +44,7 @@ export interface RecentChangesResponse {
   readonly views: readonly PastView[];
   readonly elections: readonly PastElection[];
   readonly lags: readonly PastLag[];
-  /** Absent: the coordinator has not heard a working chain since it started, or is of 0.6.0. */
+  /** Absent: the coordinator has not heard a working chain since it started. */
   readonly pauses?: PastPauses | undefined;
 }
 
