@@ -1,6 +1,6 @@
 import { Standing } from '../gen/keychaindb/v1/coordinator.js';
 import type { StorageEngine } from '../log/engine/engine.js';
-import { fullnessOf } from '../model/operations/quota.js';
+import { fullnessOf, roughFullness } from '../model/operations/quota.js';
 import { servesIn } from '../model/view.js';
 import { type Metrics, type MetricTable, storageMetrics } from '../telemetry/metrics.js';
 import { hasReadLease } from './protocol/reads/read-lease.js';
@@ -128,8 +128,9 @@ const ofNode: MetricTable<Partial<NodeHandle>> = {
     (n) => n.tracing?.place && [{ labels: { chain_role: n.tracing.place.role }, value: 1 }],
   ],
   prefix_quota_used_ratio: [
-    'At the head: the used share of the fullest quota of a prefix, in keys or bytes. Otherwise 0.',
-    ({ fullestQuota: fullest }) => (fullest === undefined ? 0 : fullnessOf(fullest, fullest.quota)),
+    'At the head: the used share of the fullest quota of a prefix, in keys or bytes, rounded down to 0.05. Otherwise 0.',
+    ({ fullestQuota: fullest }) =>
+      fullest === undefined ? 0 : roughFullness(fullnessOf(fullest, fullest.quota)),
   ],
   object_cache_bytes: ['Approximate size of the value cache.', (n) => n.versions?.bytes ?? 0],
   object_cache_hits_total: [

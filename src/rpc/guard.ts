@@ -22,10 +22,14 @@ export const clusterHeader = 'x-keychaindb-cluster';
 export const traceAskedHeader = 'x-keychaindb-trace';
 export const traceIdHeader = 'x-keychaindb-trace-id';
 
+export type OperatorCall = Pick<Call, 'token' | 'timeoutMs'> & {
+  readonly connection: Pick<Connection, 'peer'>;
+};
+
 /** Asks the chain whether a caller is an operator. */
 export interface OperatorCheck {
   /** Rejects with the refusal. */
-  permit(path: string, token: string | undefined, peer: Peer): Promise<void>;
+  permit(path: string, call: OperatorCall): Promise<void>;
 }
 
 export interface GuardOptions {
@@ -170,8 +174,8 @@ export class Guard {
   }
 
   /** Rejects unless the caller may make this call of an operator. */
-  async permit({ token, connection }: Call, path: string): Promise<void> {
-    await this.options.operators?.permit(path, token, connection.peer);
+  async permit(call: Call, path: string): Promise<void> {
+    await this.options.operators?.permit(path, call);
   }
 
   /** Exchanges names, versions and clusters with another process of ours. */

@@ -225,7 +225,7 @@ t.test(
   },
 );
 
-t.test('there are at most 256 quotas, and none in a view of the previous release', async (t) => {
+t.test('there are at most 256 quotas', async (t) => {
   const c = new Chain(
     ...Array.from({ length: 256 }, (_, at) => setQuota(`${at}/`, { maxKeys: 1 })),
   );
@@ -233,9 +233,6 @@ t.test('there are at most 256 quotas, and none in a view of the previous release
     'refused',
     'ok',
   ]);
-  const old = new PureCluster();
-  old.serve({ ...view(1, 'a'), records: 4 });
-  t.equal(old.writeOf(old.write('a', setQuota('p/', { maxKeys: 1 }))), 'VERSION_UNKNOWN');
 });
 
 t.test(

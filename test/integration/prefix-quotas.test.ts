@@ -196,5 +196,17 @@ t.test(
     const { revision } = await ann.put('r/a/7', 'value');
     t.has((await watch[Symbol.asyncIterator]().next()).value, { revision });
     t.equal(await ann.token(), token);
+
+    await root.quotas.set('r', { maxKeys: 1 });
+    await t.rejects(root.put('r/z/1', 'value'), { message: /^r has \d+ keys, the write adds 1/ });
+    await t.rejects(ann.put('r/z/1', 'value'), {
+      message: /^r has no room for the keys of this write, and its quota allows 1:/,
+    });
+    const {
+      authRevision: _,
+      header: __,
+      ...status
+    } = await lab.json(server, '/v3/auth/status', {});
+    t.same(status, { enabled: true }, 'as in etcd, anybody learns that a login is needed');
   },
 );

@@ -76,7 +76,7 @@ function withProbes({ methods, http, operators, ...endpoint }: Endpoint): Endpoi
       return route.run(parts, request);
     },
   });
-  const permit = async (_path: string, token: string | undefined): Promise<void> => {
+  const permit = async (_path: string, { token }: { token: string | undefined }): Promise<void> => {
     if (token === 'stranger') throw new KeychainError('NOT_PERMITTED', 'no operator');
   };
   return {

@@ -1,6 +1,5 @@
 import { of } from 'rxjs';
 import t from 'tap';
-import { Operators } from '../../src/api/operators.js';
 import { proxyDefaults } from '../../src/base/settings.js';
 import { timingDefault } from '../../src/base/timing.js';
 import type { View, WatchViewsRequest } from '../../src/gen/keychaindb/v1/coordinator.js';
@@ -14,8 +13,7 @@ import { RequestMeter } from '../../src/telemetry/request-meter.js';
 import { FakeDialer } from '../support/fake-channel.js';
 import { ManualClock, settled } from '../support/manual-clock.js';
 import { getOf, gotResult, putOf, putResult, wordOf } from '../support/operations.js';
-import { refusal } from '../support/refusal.js';
-import { view, viewOf } from '../support/views.js';
+import { viewOf } from '../support/views.js';
 
 function startFake(options: Partial<ProxyOptions> = {}) {
   const clock = new ManualClock();
@@ -354,43 +352,6 @@ t.test('a login with a key waits for its turn, as a login with a password does',
   await settled();
   t.equal(fake.nodes.to('a:1').sent.flatMap(({ operations }) => operations).length, 1);
 });
-
-t.test('if no node answers, only an open cluster takes a stranger for an operator', async (t) => {
-  const fake = await startUp('a');
-  fake.nodes.to('a:1').close('gone');
-  await settled();
-  const path = '/keychaindb.v1.Coordinator/RecoverChain';
-  const asks = (isOpen: boolean) =>
-    new Operators(fake.proxy, () => isOpen).permit(path, undefined, { address: '', hasTls: false });
-  await t.rejects(asks(false), /nobody can say/);
-  await t.resolves(asks(true));
-});
-
-t.test(
-  'when no member is left, the drained node of a server says who is an operator',
-  async (t) => {
-    const fake = startFake({ near: { id: 'b', address: 'b:1' } });
-    fake.views.to('c1:1').handler.message(view(1, 'a', 'b'));
-    fake.nodes.to('a:1').close('gone');
-    const operators = new Operators(fake.proxy, () => false);
-    const asks = async (caller: string): Promise<void> => {
-      const path = '/keychaindb.v1.Coordinator/RecoverChain';
-      const permitted = operators.permit(path, 'token', { address: '', hasTls: false });
-      await Promise.race([permitted, settled()]);
-      greet(fake, 'b');
-      await settled();
-      const value = { enabled: true, isRoot: caller === 'root', caller };
-      const results = newest(fake, 'b').map(({ id }) => ({
-        ...gotResult(id, ''),
-        result: { $case: 'getAuth', value } as never,
-      }));
-      fake.nodes.to('b:1').handler.message({ results, view: undefined });
-      return permitted;
-    };
-    await t.resolves(asks('root'));
-    await t.rejects(asks('ann'), refusal('NOT_PERMITTED'));
-  },
-);
 
 /** A proxy beside node a, which answers every call at once. */
 async function startBesideA(ratio = 0, draws: number[] = []) {

@@ -19,7 +19,10 @@ import { type ReadOptions, strongOrOld } from './revision.js';
 export const authTranslations: readonly Translation[] = [
   translation(AuthService.authenticate, authenticate),
   translation(AuthService.authStatus, async (call) => {
-    const { revision, enabled, authRevision } = await readAll(call);
+    const { revision, enabled, authRevision } = await call.run('getAuth', {
+      local: false,
+      summary: true,
+    });
     return { header: call.header(revision), enabled, authRevision };
   }),
   change(AuthService.authEnable, () => ({ $case: 'enable', value: { tokenKey: noBytes } })),

@@ -1,6 +1,12 @@
 import { noBytes } from '../../base/bytes.js';
-import type { ChainStatusResponse, NodeStatus } from '../../gen/keychaindb/v1/coordinator.js';
+import type {
+  ChainStatusResponse,
+  NearLimit,
+  NodeStatus,
+} from '../../gen/keychaindb/v1/coordinator.js';
+import type { GetAuthResponse } from '../../gen/keychaindb/v1/kv.js';
 import { askedOf, responseTo } from '../../model/operations/lookup.js';
+import { roughFullness } from '../../model/operations/quota.js';
 import type { Executor } from '../../rpc/operations.js';
 
 /* Anybody may ask for the status. But the findings of a node name keys, prefixes and roles, which only root may see. */
@@ -15,10 +21,15 @@ export async function statusFor(
   status: ChainStatusResponse,
   proxy: Pick<Executor, 'execute'>,
 ): Promise<ChainStatusResponse> {
-  if (!status.nodes.some(hasNames)) return status;
-  const operation = askedOf('getAuth', { local: true, summary: true });
-  const { result } = await proxy.execute({ id: 0, timeoutMs, trace: noBytes, token, operation });
-  const caller = responseTo('getAuth', result);
+  const [newest] = status.nodes.filter(hasNames).sort((a, b) => b.watermark - a.watermark);
+  if (newest === undefined) return status;
+  const ask = async (local: boolean, node = ''): Promise<GetAuthResponse | undefined> => {
+    const operation = askedOf('getAuth', { local, node, summary: true });
+    const { result } = await proxy.execute({ id: 0, timeoutMs, trace: noBytes, token, operation });
+    return responseTo('getAuth', result);
+  };
+  // If the chain is down, the users must be as new as the findings. The node of this server may be far behind.
+  const caller = (await ask(false)) ?? (await ask(true, newest.id));
   if (caller !== undefined && (!caller.enabled || caller.isRoot)) return status;
   return { ...status, nodes: status.nodes.map(withoutNames) };
 }
@@ -32,6 +43,7 @@ function withoutNames(node: NodeStatus): NodeStatus {
   const limits = vitals?.nearLimits?.limits.map((each) => ({
     ...each,
     heaviest: each.heaviest && hidden,
+    ...(each.name.startsWith('quota-') && { used: roughUsage(each) }),
   }));
   return {
     ...node,
@@ -43,4 +55,9 @@ function withoutNames(node: NodeStatus): NodeStatus {
     },
     vitals: vitals && { ...vitals, nearLimits: limits && { limits } },
   };
+}
+
+/** The exact usage of a prefix would show each write to it. */
+function roughUsage({ used, max }: NearLimit): number {
+  return Math.floor(roughFullness(used / max) * max);
 }

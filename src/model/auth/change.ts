@@ -1,7 +1,6 @@
 import { equalBytes } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { encoded } from '../../base/message-writer.js';
-import { recordLevelKnown } from '../../base/record-level.js';
 import { type AuthChange, AuthState, type Permission } from '../../gen/keychaindb/v1/auth.js';
 import type { AuthChanged } from '../../gen/keychaindb/v1/log.js';
 import { afterChange, noSuchRole, noSuchUser, rootName, toState, type Users } from './users.js';
@@ -17,12 +16,8 @@ export type UsersChange = NonNullable<AuthChange['change']>;
 type Changed = Partial<Omit<AuthChanged, 'fingerprint' | 'revision'>>;
 
 /** Decides a change on the users as they are: the content of its record, or the reason to refuse it. */
-export function decideChange(
-  users: Users,
-  change: UsersChange,
-  recordLevel: number = recordLevelKnown,
-): Changed | KeychainError {
-  const changed = decide(users, change, recordLevel);
+export function decideChange(users: Users, change: UsersChange): Changed | KeychainError {
+  const changed = decide(users, change);
   if (changed instanceof KeychainError) return changed;
   const grows = changed.users !== undefined || changed.roles !== undefined;
   if (!grows) return changed;
@@ -43,7 +38,7 @@ export function recordOf(users: Users, changed: Changed, fingerprint: number): A
   return { enabled, tokenKey, ...same, ...changed, revision, fingerprint };
 }
 
-function decide(state: Users, change: UsersChange, recordLevel: number): Changed | KeychainError {
+function decide(state: Users, change: UsersChange): Changed | KeychainError {
   const { enabled, users, roles, revision } = state;
   const since = revision + 1;
   switch (change.$case) {
@@ -63,7 +58,7 @@ function decide(state: Users, change: UsersChange, recordLevel: number): Changed
       const user = users.get(name);
       if (user === undefined) return noSuchUser(name);
       const replacedBcrypt = user.password?.salt?.bcrypt ?? user.replacedBcrypt;
-      const replaced = replacedBcrypt !== undefined && recordLevel >= 5 && { replacedBcrypt };
+      const replaced = replacedBcrypt !== undefined && { replacedBcrypt };
       return { users: [{ name, password: password?.hash, since, roles: user.roles, ...replaced }] };
     }
     case 'grantRole':

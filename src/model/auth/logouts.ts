@@ -6,8 +6,6 @@ import type { Users } from './users.js';
 
 /* A logout is a change of its user, so it takes effect as a revoked right does (R28), and ends the token's watches. */
 
-export const recordLevelOfLogouts = 5;
-
 /** Revoked tokens that are stored for one user. */
 export const logoutsMax = 64;
 

@@ -25,11 +25,11 @@ export const changeAuth: WriteOperation<'changeAuth'> = {
   check: ({ change }, limits) => faultIn(change?.change, limits),
   needsOwnBlock: true,
   hasResults: true,
-  decide: (request, _revision, { users, recordLevel }) => {
+  decide: (request, _revision, { users }) => {
     const change = request.change?.change;
     assert(users !== undefined && change !== undefined, 'a head knows the users');
     const fingerprint = fingerprintOf(request);
-    const changed = decideChange(users, change, recordLevel);
+    const changed = decideChange(users, change);
     if (changed instanceof KeychainError) {
       return { record: refusedRecord(fingerprint), results: changed };
     }

@@ -8,7 +8,7 @@ import { recordOf } from '../auth/change.js';
 import { administer } from '../auth/need.js';
 import { refusedRecord } from './lease.js';
 import type { WriteOperation } from './operation.js';
-import { quotasOf, recordLevelOfQuotas } from './quota.js';
+import { quotasOf } from './quota.js';
 import { fingerprintOfMessage } from './records.js';
 
 type Change = NonNullable<ChangeQuotaRequest['change']>;
@@ -22,7 +22,6 @@ const slash = 0x2f;
 export const changeQuota: WriteOperation<'changeQuota'> = {
   verb: 'changeQuota',
   isRead: false,
-  recordLevel: recordLevelOfQuotas,
   needs: () => administer,
   check: ({ change }) => {
     if (change === undefined)

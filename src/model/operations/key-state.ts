@@ -129,8 +129,6 @@ export interface Found {
   /** Absent: as for leases, or the cluster needs no users. */
   readonly claim?: Claim | undefined;
   readonly tokens?: TokenTimes;
-  /** Of the head's view. */
-  readonly recordLevel?: number;
   /** Where history begins after all entries before (R20). */
   readonly historyFrom?: () => number;
 }

@@ -4,7 +4,7 @@ import { administer } from '../auth/need.js';
 import { keysWithPrefix } from './key-range.js';
 import { pageBytesMax, validateMember } from './limits.js';
 import type { ReadOperation } from './operation.js';
-import { fullnessOf, quotasOf, quotaTableOf, recordLevelOfQuotas } from './quota.js';
+import { fullnessOf, quotasOf, quotaTableOf } from './quota.js';
 import type { StateView } from './state-read.js';
 import { TopFolders } from './top-folders.js';
 
@@ -16,7 +16,6 @@ export const listQuotas: ReadOperation<'listQuotas'> = {
   verb: 'listQuotas',
   isRead: true,
   isLong: true,
-  recordLevel: recordLevelOfQuotas,
   needs: () => administer,
   check: ({ node }) => validateMember(node),
   plan: ({ limit }) => ({

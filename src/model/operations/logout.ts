@@ -1,7 +1,7 @@
 import { KeychainError } from '../../base/errors.js';
 import { LogoutRequest } from '../../gen/keychaindb/v1/kv.js';
 import { recordOf } from '../auth/change.js';
-import { loggedOut, recordLevelOfLogouts } from '../auth/logouts.js';
+import { loggedOut } from '../auth/logouts.js';
 import { authIsOff } from '../auth/users.js';
 import { refusedRecord } from './lease.js';
 import type { WriteOperation } from './operation.js';
@@ -11,7 +11,6 @@ import { fingerprintOfMessage } from './records.js';
 export const logout: WriteOperation<'logout'> = {
   verb: 'logout',
   isRead: false,
-  recordLevel: recordLevelOfLogouts,
   needs: () => [],
   needsOwnBlock: true,
   hasResults: true,

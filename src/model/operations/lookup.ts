@@ -165,18 +165,6 @@ export function isForHead(asked: Asked): boolean {
   return !isRead(asked) || operationOf(asked).isForHead === true;
 }
 
-/** The refusal of an operation that needs a higher level of records than a view has. */
-export function whyTooNew(
-  asked: Asked,
-  view: { readonly records: number },
-): KeychainError | undefined {
-  const { recordLevel = 0 } = operationOf(asked);
-  if (view.records >= recordLevel) return undefined;
-  const message =
-    'a server of the cluster runs an older release, which lacks this operation: upgrade all servers, or remove those that are gone; `keychaindb status` shows their versions. Nothing was applied';
-  return new KeychainError('VERSION_UNKNOWN', message);
-}
-
 /** The id of a write; undefined for a read, and for a write that has none yet. */
 export function requestIdOf(asked: Asked): RequestId | undefined {
   return isRead(asked) ? undefined : asked.value.request;

@@ -38,8 +38,6 @@ export type ResponseOf<V extends Verb> = {
 export interface AnyOperation<V extends Verb = Verb> {
   readonly verb: V;
   readonly isRead: boolean;
-  /** In a view below this level of records, some node may not know the operation or its record. */
-  readonly recordLevel?: number;
   /** The second field of the request is a value, or the request is a list with values. */
   readonly hasValue?: true;
   /** The request is a list: so many of its bytes may be neither keys nor values. */

@@ -5,9 +5,6 @@ import type { Size } from './key-state.js';
 
 /* Which quotas limit a key (Q1). Prefixes are names, as `toMapKey` gives them. */
 
-/** Quotas, and the requests for them, need this level of records (Q2). */
-export const recordLevelOfQuotas = 5;
-
 /** A prefix that a quota limits: the quota's own prefix, or with `each` one folder below it. */
 export interface Scope {
   readonly prefix: string;
@@ -98,4 +95,9 @@ export function fullnessOf(
   { maxKeys = Infinity, maxBytes = Infinity }: Quota,
 ): number {
   return Math.max(keys / maxKeys, bytes / maxBytes);
+}
+
+/** The used share of a quota as anybody may see it, in steps of 5 %. */
+export function roughFullness(share: number): number {
+  return Math.floor(20 * share) / 20;
 }

@@ -4,7 +4,7 @@ import { isRoot } from '../auth/rights.js';
 import { keysWithPrefix } from './key-range.js';
 import { pageBytesMax, validateKeySize, validateMember } from './limits.js';
 import type { ReadOperation } from './operation.js';
-import { quotaTableOf, recordLevelOfQuotas } from './quota.js';
+import { quotaTableOf } from './quota.js';
 import type { AuthView, StateView } from './state-read.js';
 import { TopFolders } from './top-folders.js';
 
@@ -16,7 +16,6 @@ export const usage: ReadOperation<'usage'> = {
   verb: 'usage',
   isRead: true,
   isLong: true,
-  recordLevel: recordLevelOfQuotas,
   needs: ({ prefix }) => [{ to: 'read', keys: keysWithPrefix(prefix) }],
   check: ({ prefix, node }, limits) =>
     validateKeySize(prefix.byteLength, limits) ?? validateMember(node),

@@ -11,7 +11,6 @@ import {
   isRead,
   memberOf,
   requestIdOf,
-  whyTooNew,
   withRequestId,
 } from '../../model/operations/lookup.js';
 import type { AskedRead } from '../../model/operations/operation.js';
@@ -164,11 +163,6 @@ function route(turn: Step, pending: Pending): ProxyNode | undefined | 'settled' 
   const { operation } = pending.operation;
   // C2: the request waits here, so that its caller knows at the deadline that nothing was applied.
   if (isShort(view) && !isLocalRead(operation)) return undefined;
-  const tooNew = view && operation && whyTooNew(operation, view);
-  if (tooNew !== undefined) {
-    refuse(turn, pending, tooNew);
-    return 'settled';
-  }
   if (operation === undefined || isForHead(operation)) return state.serving[0];
   const name = memberOf(operation);
   const isLocal = isLocalRead(operation);

@@ -256,7 +256,7 @@ export class ProxyRole {
       flag: '--listen',
       methods: [...methods, ...reflectionMethods(methods)],
       cluster: this.clusterId,
-      operators: new Operators(proxy, () => isOpen(this.#host), audit),
+      operators: new Operators({ proxy, cluster, audit, isOpen: () => isOpen(this.#host) }),
       http: { routes, pages, keyBytesMax: limits.keyBytesMax, audit },
     });
     combineLatest([proxy.view$, this.serverChecks$]).subscribe(([view, checks]) =>

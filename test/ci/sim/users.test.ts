@@ -1,4 +1,5 @@
 import t from 'tap';
+import { callOnOldRights } from '../../../tools/lab/sim/old-rights.js';
 import { revokeUnderFaults } from '../../../tools/lab/sim/revocations.js';
 
 /* KEYCHAINDB_SEEDS runs more seeds. */
@@ -21,3 +22,12 @@ t.test('after a right was taken away no node serves its user, whatever fails', a
   t.ok(Math.min(all.revoked, all.served, all.refused) > 5 * seeds, 'all of it happened often');
   t.ok(all.replicaLogins > 0, `${all.replicaLogins} logins at replicas`);
 });
+
+for (let seed = 1; seed <= seeds; seed += 1) {
+  t.test(
+    `a server that has missed a change of users admits only operators, seed ${seed}`,
+    async (t) => {
+      t.ok((await callOnOldRights(seed)) > 0, 'root passes');
+    },
+  );
+}

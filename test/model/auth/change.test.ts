@@ -133,5 +133,4 @@ t.test("a new password remembers the salt of etcd's, once every node can store i
   const fromEtcd = usersAfter(change('addUser', '$2a$10$salt'));
   const twice = after(after(fromEtcd, change('setPassword')), change('setPassword'));
   t.equal(twice.users.get('ann')?.replacedBcrypt, '$2a$10$salt');
-  t.notMatch(JSON.stringify(decideChange(fromEtcd, change('setPassword'), 4)), /replacedBcrypt/);
 });

@@ -1,12 +1,10 @@
 import { KeychainError } from '../../../src/base/errors.js';
 import type { ChangeQuotaRequest } from '../../../src/gen/keychaindb/v1/kv.js';
-import { recordLevelOfQuotas } from '../../../src/model/operations/quota.js';
 import {
   type Transaction,
   type TxnStep,
   txnRequestOf,
 } from '../../../src/model/operations/transaction.js';
-import { check } from '../base/check.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import { SimClient } from './client.js';
 import type { SimCluster } from './cluster.js';
@@ -115,17 +113,12 @@ export class Tenants {
 
   async #operate(client: SimClient): Promise<void> {
     const change = quotaChangeOf(client.random);
-    const answer = await client
+    await client
       .write(
         (request) => ({ $case: 'changeQuota', value: { change, request } }),
         () => undefined,
       )
       .catch(ignoreRefusal);
-    if (answer === undefined) return;
-    const { records = recordLevelOfQuotas } = this.#cluster.ghost.decided ?? {};
-    check(records >= recordLevelOfQuotas, 'records', 'no quota is set during an upgrade', {
-      records,
-    });
   }
 }
 

@@ -17,7 +17,7 @@ import {
   type Written,
 } from '../../../model/operations/key-state.js';
 import type { KeyValue } from '../../../model/operations/key-value.js';
-import { operationOf, whyTooNew } from '../../../model/operations/lookup.js';
+import { operationOf } from '../../../model/operations/lookup.js';
 import {
   deletedRangesOf,
   type LogRecord,
@@ -97,8 +97,6 @@ export class Draft {
     assert(active !== undefined, 'a head has an active view');
     const standby = whyStandby(ledger);
     if (standby !== undefined && !standbyTakes(write.asked)) return standby;
-    const tooNew = whyTooNew(write.asked, active);
-    if (tooNew !== undefined) return tooNew;
     const index = ledger.last.index + this.#entries.length + 1;
     const id: EntryId = { generation: active.epoch, index };
     const { asked, stored } = write;
@@ -111,7 +109,6 @@ export class Draft {
       users,
       claim: write.claim,
       tokens: this.#tokens,
-      recordLevel: active.records,
       historyFrom: this.#historyFrom,
     };
     const next = this.#revision + 1;
@@ -129,7 +126,7 @@ export class Draft {
         written: this.#written,
         deleted: this.#deleted,
       });
-      const beyond = this.#quotas.admit({ record, revision, stored, keys });
+      const beyond = this.#quotas.admit({ record, revision, stored, keys, claim: write.claim });
       if (beyond !== undefined) return ifCertain(this.#state, beyond, this.#now);
     }
     if (record.$case === 'compacted') this.#compacted = record.value.revision;

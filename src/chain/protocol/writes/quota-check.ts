@@ -1,6 +1,8 @@
 import { fromMapKey, toMapKey } from '../../../base/bytes.js';
+import type { Claim } from '../../../model/auth/claim.js';
 import {
   intersectionOf,
+  keysWithPrefix,
   type NameRange,
   namesOf,
   rangeOfPrefix,
@@ -18,6 +20,7 @@ import { creditBytesMax } from '../limits.js';
 import type { Refusal } from '../messages.js';
 import type { Charged, Credits, NodeState } from '../state.js';
 import { type DecidedState, type DraftedWrites, NewestSizes } from './newest-sizes.js';
+import { whyNotPermitted } from './permission.js';
 import { type Change, whyBeyondQuota } from './quota-limits.js';
 
 /*
@@ -42,6 +45,7 @@ export interface DecidedRecord extends DecidedState {
   readonly record: LogRecord;
   /** Of the data after the record. */
   readonly revision: number;
+  readonly claim?: Claim | undefined;
 }
 
 export function noCredits(): Credits {
@@ -125,7 +129,11 @@ export class QuotaCheck {
     if (charged?.round !== credits.round)
       charged = remember(credits, scope.prefix, measure(rangeOfPrefix(scope.prefix)));
     const change = changeBy(share, decided, sizes, measure);
-    return whyBeyondQuota(scope, charged, change) ?? [charged, change];
+    const isShown = (): boolean => {
+      const needs = [{ to: 'read', keys: keysWithPrefix(fromMapKey(scope.prefix)) }] as const;
+      return whyNotPermitted(this.#state, { needs, ticket: decided.claim?.ticket }) === undefined;
+    };
+    return whyBeyondQuota(scope, charged, change, isShown) ?? [charged, change];
   }
 
   #uncommittedIn({ prefix }: Scope): Iterable<string> {
