@@ -69,7 +69,7 @@ export interface CoordinatorOptions {
   readonly recordLevel?: number | undefined;
   /** Absent: the level of records stays at the floor. */
   readonly prepareRecords?: PrepareRecords;
-  readonly handshake?: Pick<Handshake, 'hearsOlderPeer'>;
+  readonly handshake?: Pick<Handshake, 'hearsOlderPeer' | 'keys' | 'peers'>;
   readonly log?: Logger;
   /** Called once; after it the process must end. */
   readonly fatal: (error: unknown) => void;
@@ -187,7 +187,7 @@ export class CoordinatorHandle {
   }
 
   #known(): Known {
-    const { raft, registry } = this.#options;
+    const { raft, registry, handshake } = this.#options;
     const { status } = raft;
     const last = this.#lastKnown;
     if (last?.status === status && last.registry === registry.state) return last;
@@ -200,6 +200,9 @@ export class CoordinatorHandle {
       coordinators: status.group.members,
       addresses: raft.appliedEntry.group.members.map(({ address }) => address),
       founders: this.#options.founders ?? [],
+      get placed() {
+        return handshake?.keys?.isClosed ? handshake.peers.placed : undefined;
+      },
     };
     return this.#lastKnown;
   }

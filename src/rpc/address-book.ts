@@ -90,18 +90,23 @@ export class AddressBook {
     this.#group = addresses;
   }
 
-  /** K3: host:port of all processes that an operator has placed, and has not removed since. */
+  /**
+   * K3: host:port of all processes that an operator has placed, and has not moved or removed since. The view outranks the flags,
+   * which name a former address until the next restart, or for ever.
+   */
   get placed(): ReadonlySet<string> {
     const { members = [], others = [], witness, removed, etcdMembers } = this.#view ?? {};
-    const gone = (removed?.members ?? []).flatMap(({ id, address }) => [
-      address,
-      this.#servers.get(id),
+    const listed = [members, others, witness ?? []].flat();
+    const gone = removed?.members ?? [];
+    const outdated = new Set([
+      ...[...listed, ...gone].map(({ id }) => this.#servers.get(id)),
+      ...gone.map(({ address }) => address),
     ]);
-    const named = [...this.#named, ...this.#coordinators, ...this.#group];
-    const listed = [members, others, witness ?? [], etcdMembers?.members ?? []].flat();
+    // Views do not list separate coordinators.
+    const unlisted = this.#view?.ofServers ? [] : [...this.#coordinators, ...this.#group];
     const all = [
-      ...listed.map(({ address }) => address),
-      ...named.filter((at) => !gone.includes(at)),
+      ...[...listed, ...(etcdMembers?.members ?? [])].map(({ address }) => address),
+      ...[...this.#named, ...unlisted].filter((at) => !outdated.has(at)),
     ];
     return new Set(all.filter((address) => address !== ''));
   }

@@ -141,6 +141,10 @@ export class KeyExchange {
     const answer = await network.call(address, KeyExchangeService.getKey, request, {
       timeoutMs: giveMs,
     });
+    // Whoever has got the former address of a member could hand out a key of their own choice.
+    const isOwn = answer.clusterId !== '' && answer.clusterId === handshake.cluster.hex;
+    if (isOwn && answer.key !== undefined && !handshake.peers.placed.has(address))
+      return ring.forget(address);
     const wasKeyless = ring.own === undefined;
     const key = answer.key && this.#recipient?.unwrap(answer.key);
     ring.learn(address, { cluster: answer.clusterId, key });

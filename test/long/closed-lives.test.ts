@@ -78,6 +78,19 @@ t.test('a lost disk needs no step, and a new server needs `member add`', async (
   await lab.logs('s3', /knows no member at the address/);
 });
 
+t.test('a removed server deletes its key, and gets it again with `member add`', async (t) => {
+  const lab = await closedLab(t);
+  const { dataDir } = lab.named('s3');
+  await asRoot(lab, 's1', 'member', 'remove', 's3');
+  await lab.logs('s3', /member add/);
+  await lab.kill('s3');
+  t.equal(await keyIn(dataDir), undefined);
+  lab.start('s3');
+  await asRoot(lab, 's1', 'member', 'add', 's3', lab.peer('s3'));
+  await lab.ready('s3');
+  await servesClosed(t, lab, ['s3']);
+});
+
 t.test('a server that was down at the closing, or that had not started yet, gets in', async (t) => {
   const lab = await planLab(t, { count: 5 });
   await lab.launch();

@@ -1,6 +1,7 @@
 import t from 'tap';
 import { AddressBook, slowLookupMs } from '../../src/rpc/address-book.js';
 import { ManualClock, settled } from '../support/manual-clock.js';
+import { view } from '../support/views.js';
 
 const notFound = new Error('no such name');
 
@@ -109,4 +110,19 @@ t.test('no coordinator answers for another, even if neither was met yet', async 
   t.equal(book.meantInstead('c2:1', first), 'another coordinator');
   t.equal(book.meantInstead('alias:1', first), undefined);
   t.equal(book.meantInstead('c2:1', { id: 'c1', address: 'c2:1' }), undefined, 'it has moved');
+});
+
+t.test('K3: an address of the flags counts only while the view does not list its id', async (t) => {
+  const book = new AddressBook(new ManualClock());
+  const flags = new Map([
+    ['a', 'former:1'],
+    ['late', 'late:1'],
+  ]);
+  book.list(flags, [...flags.values()]);
+  book.knowGroup(['former:1']);
+  book.expectCoordinators(['replayed:1']);
+  t.ok(book.placed.has('former:1'));
+  const moved = { ...view(2, 'a'), ofServers: true };
+  book.know(moved);
+  t.same([...book.placed], [moved.members[0]?.address, 'late:1']);
 });

@@ -24,6 +24,7 @@ import {
   doubtHolder,
   isGone,
   isOfOtherCluster,
+  mayJoin,
   noticeFor,
   whyNameTaken,
   whyUnnamed,
@@ -447,7 +448,7 @@ function admit(turn: Turn, from: number, stream: NodeStream, beat: NodeHeartbeat
   if (notice !== stream.noticed) push(turn, from, { notice });
   stream.noticed = notice;
   stream.admittedIn = undefined;
-  if (notice !== '' && registered === undefined && !beat.join) return false;
+  if (notice !== '' && registered === undefined && !mayJoin(known, beat)) return false;
   if (wrong !== '' || isOfOtherCluster(registry, beat)) return false;
   if (isGone(registry, beat)) {
     push(turn, from, { newestIncarnation: highestIncarnation(registry, beat.id) });

@@ -58,8 +58,13 @@ export function noticeFor(known: Known, beat: NodeHeartbeat): string {
   const wasRemoved = isKeptOut(registry.view, beat, removedMembers(registry));
   const full = whyFull(registry.view);
   if (full !== '') return `${id} is not admitted: ${full}`;
-  if (beat.join && !wasRemoved) return '';
+  if (mayJoin(known, beat) && !wasRemoved) return '';
   return `${id} is not a member of the chain: ${commandLine(['member', 'add', ...(beat.spare ? ['--spare'] : [])], [id, address])}`;
+}
+
+/** K3: the cluster key alone admits nobody. A copy of a member's disk has it, too. */
+export function mayJoin({ placed }: Known, { join, address }: NodeHeartbeat): boolean {
+  return join && (placed?.has(address) ?? true);
 }
 
 function whyNoSpare({ view }: RegistryState, { id, address, spare }: NodeHeartbeat): string {

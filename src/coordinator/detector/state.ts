@@ -24,6 +24,8 @@ export interface Known {
   readonly addresses: readonly string[];
   /** The servers that have founded the cluster, or that the flags of a restored server name. */
   readonly founders: readonly Founder[];
+  /** K3: host:port at which a node may join a closed cluster by itself. Absent: the cluster is open, or has certificates. */
+  readonly placed?: ReadonlySet<string> | undefined;
 }
 
 /** The newest heartbeat of a node, timed by this coordinator's clock. */

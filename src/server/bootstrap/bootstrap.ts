@@ -123,12 +123,25 @@ export class Bootstrap {
     const known = latest ?? stored;
     assert(known !== undefined, 'a removed server knows its cluster');
     const own = { ...this.#own, id: node?.id ?? this.#own.id };
+    if (this.#removed === undefined) await this.#deleteKey(latest !== undefined);
     this.#removed ??= new RemovedServer(own, known, othersKnown(own, known));
     if (!(await this.#removed.mayReturn())) return { type: 'Blocked' };
     this.#returnedIn = this.#removed.returnedIn;
     await this.closeProbes();
     if (latest === undefined) await closeVote(vote);
     return { type: 'Admitted' };
+  }
+
+  /** K3: the key never changes, and whoever gets the disk of a removed server must not get it. @param isClosed the roles have run */
+  async #deleteKey(isClosed: boolean): Promise<void> {
+    const { node, vote } = this.#found;
+    if (!isClosed) {
+      for (const folder of [node, 'folder' in vote ? vote.folder : undefined])
+        if (folder?.key !== undefined) await folder.storeKey(undefined);
+    } else if (this.#own.config.node && this.#own.host.handshake.keys?.own) {
+      const folder = await openFolder('node', this.#own);
+      await folder.storeKey(undefined).finally(() => folder.engine.close());
+    }
   }
 
   async closeProbes(): Promise<void> {
