@@ -133,6 +133,7 @@ export class Storage {
       disk: records.space(),
       dataBytes: state.transferred?.bytes ?? bytes,
       pastVersions,
+      pastBytes: bytes - live.bytes,
       keys: live.keys,
       indexBytes,
       isHeapFull: health !== undefined && health.heapBytes >= heapFullShare * health.heapBytesMax,

@@ -164,3 +164,41 @@ t.test('the quota refuses writes until a compaction has made the data smaller', 
   measure(c, {}, 1_000);
   t.equal(put(c), 'committed 3');
 });
+
+/** The head's log is full if this many bytes are history. */
+function isFullWith(c: PureCluster, pastBytes: number): boolean {
+  const { state } = c.node('a');
+  state.space.reading = { ...state.space.reading, pastBytes };
+  return fillOf(state) > 1;
+}
+
+t.test('history is full when it takes more than the fullest disk has left', async (t) => {
+  const c = chain();
+  measure(c, { c: needed + 40 * mebibyte });
+  t.same(
+    [19, 21].map((size) => isFullWith(c, size * mebibyte)),
+    [false, true],
+    'each byte costs two',
+  );
+  measure(c, { c: 0 });
+  t.notOk(isFullWith(c, mebibyte), 'a small history would free nothing');
+});
+
+t.test('--quota-bytes bounds the history only beside a quota of a prefix', async (t) => {
+  const c = chain();
+  Object.assign(c.node('a').state, {
+    bounds: { ...c.node('a').state.bounds, quotaBytes: 100_000 },
+  });
+  measure(c, {}, 70_000);
+  t.notOk(isFullWith(c, 60_000), 'as in etcd');
+  const value = { prefix: Buffer.from('jobs/'), each: false, maxKeys: 1 };
+  c.write('a', {
+    $case: 'changeQuota',
+    value: { change: { $case: 'set', value }, request: undefined },
+  });
+  measure(c, {}, 70_000);
+  t.same(
+    [29_000, 31_000].map((size) => isFullWith(c, size)),
+    [false, true],
+  );
+});

@@ -231,6 +231,7 @@ export interface SpaceReading {
   readonly isHeapFull?: boolean;
   /** Versions in the index that the newest state does not show. */
   readonly pastVersions?: number;
+  readonly pastBytes?: number;
   readonly keys?: number;
   /** The memory that the index takes. */
   readonly indexBytes?: number;

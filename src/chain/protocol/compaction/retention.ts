@@ -7,7 +7,7 @@ import type { LogMark } from '../../ledger/log-range.js';
 import { joinReport } from '../links/report.js';
 import type { NodeState, SpareLink } from '../state.js';
 import { successorOf } from '../views.js';
-import { indexBound, isTight } from '../writes/space.js';
+import { historyBytesMax, indexBound, isTight } from '../writes/space.js';
 
 /*
  * How much of its log a node keeps (R17). The log holds history. When history begins later, the node moves its base forward to
@@ -20,13 +20,14 @@ const followerFactor = 2;
 /** Bytes that are worth a new base, unless the bound of the log is small. */
 const baseStepBytes = 32 << 20;
 
-/** The part of its bounds that history takes, in the log or in the index; above 1 the log is full. */
+/** The part of its bounds that history takes, in the log, in the index or of the space; above 1 the log is full. */
 export function fillOf(state: NodeState): number {
   const { kept, ledger, bounds, space } = state;
   const bytes = ledger.bytes - kept.base.bytes;
   const entries = ledger.last.index - kept.base.id.index;
   const ofIndex = (space.reading.pastVersions ?? 0) / indexBound(state, 'versionsMax');
-  return Math.max(bytes / bounds.bytesMax, entries / bounds.entriesMax, ofIndex);
+  const ofSpace = (space.reading.pastBytes ?? 0) / historyBytesMax(state);
+  return Math.max(bytes / bounds.bytesMax, entries / bounds.entriesMax, ofIndex, ofSpace);
 }
 
 /** Are so many bytes or entries worth a new base? */

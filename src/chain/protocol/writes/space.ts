@@ -169,6 +169,22 @@ export function bytesLeft({ space, ledger }: NodeState): number {
   return Math.min(space.quotaLimit - ledger.bytes, (space.diskRoomBytes ?? Infinity) / 2);
 }
 
+/**
+ * History may take as many bytes as the fullest disk still takes: half of the room that the live data leaves. A little is always kept,
+ * since it would free too little to end an alarm.
+ *
+ * `--quota-bytes` counts only beside a quota of a prefix, which promises room to the other prefixes. Users of etcd expect NOSPACE.
+ */
+export function historyBytesMax({ space, ledger, active, bounds }: NodeState): number {
+  let limit = Infinity;
+  for (const member of active?.members ?? [])
+    if (active && countsIn(active, member))
+      limit = Math.min(limit, space.diskLimits.get(member.id) ?? Infinity);
+  const ofDisks = Math.max(limit - ledger.bytes, resumeBytes);
+  if (bounds.quotaBytes === undefined || ledger.users.quotas === undefined) return ofDisks;
+  return Math.min(ofDisks, Math.max(space.quotaLimit - ledger.bytes, bounds.quotaBytes / 16));
+}
+
 /** Is space so short at this node that it should free what it can after each compaction, however little? */
 export function isTight(state: NodeState): boolean {
   return bytesLeft(state) < stagedBytesMax;
