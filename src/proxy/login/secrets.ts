@@ -138,16 +138,27 @@ export class Secrets {
     equal: EqualLogins,
     { local, tried }: { readonly local: boolean; readonly tried: Tried },
   ): Promise<OperationResult> {
+    let salt = await this.#saltOf(given, user, local);
+    for (;;) {
+      if (password !== '' && !isDeepStrictEqual(equal.made?.salt, salt))
+        equal.made = { salt, key: await loginKeyOf(password, salt) };
+      const key = equal.made?.key ?? sent;
+      const result = await this.#send(given, askedOf('login', { user, password: '', key, local }));
+      const { result: answer } = result;
+      if (answer?.$case === 'login') tried(true);
+      if (answer?.$case !== 'error' || answer.value.reason !== 'LOGIN_FAILED') return result;
+      tried(false);
+      // The password may have been set again meanwhile, with a new salt.
+      const used = salt;
+      salt = await this.#saltOf(given, user, local);
+      if (password === '' || isDeepStrictEqual(salt, used)) return result;
+    }
+  }
+
+  async #saltOf(given: Given, user: string, local: boolean): Promise<PasswordSalt> {
     const { salt } = await this.#ask(given, 'getSalt', { user, local });
     if (salt === undefined) throw new KeychainError('INTERNAL', 'the node names no salt');
-    if (password !== '' && !isDeepStrictEqual(equal.made?.salt, salt))
-      equal.made = { salt, key: await loginKeyOf(password, salt) };
-    const key = equal.made?.key ?? sent;
-    const result = await this.#send(given, askedOf('login', { user, password: '', key, local }));
-    const { result: answer } = result;
-    if (answer?.$case === 'login') tried(true);
-    else if (answer?.$case === 'error' && answer.value.reason === 'LOGIN_FAILED') tried(false);
-    return result;
+    return salt;
   }
 
   async #change(given: Given, request: ChangeAuthRequest): Promise<OperationResult> {
