@@ -1,9 +1,6 @@
 import { createRequire } from 'node:module';
 
-/*
- * CRC-32 of all stored data (decision 67). Never use zlib's function: Node 26 can abort in an optimized call of it, with "Lazy deopt
- * after a fast API call with return value".
- */
+/* CRC-32 of all stored data (decision 67). */
 
 type Crc32 = (bytes: Uint8Array, sum: number) => number;
 

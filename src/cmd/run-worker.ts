@@ -7,6 +7,7 @@ import { startServer } from '../server/roles/server.js';
 import { proxyProcess } from './roles.js';
 import { failed, keepDebuggerShut } from './terminal/process.js';
 import { avoidDeadlockAtExit } from './v8/exit.js';
+import { avoidFastApiCalls } from './v8/fast-calls.js';
 import { tuneV8 } from './v8/tuning.js';
 import { Channel, ownAnswer, siblingsOf } from './workers/siblings.js';
 import type { FromPrimary, FromWorker, WorkerPlan } from './workers/workers.js';
@@ -19,6 +20,7 @@ const gatheredMs = 2_000;
 export async function runWorker(): Promise<never> {
   keepDebuggerShut();
   avoidDeadlockAtExit();
+  avoidFastApiCalls();
   tuneV8('command');
   try {
     await work();

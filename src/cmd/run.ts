@@ -6,6 +6,7 @@ import { exitCodes } from '../base/exit-codes.js';
 import { applyConfigFile } from './flags/config-file.js';
 import { failed, keepDebuggerShut } from './terminal/process.js';
 import { avoidDeadlockAtExit } from './v8/exit.js';
+import { avoidFastApiCalls } from './v8/fast-calls.js';
 import { tuneV8 } from './v8/tuning.js';
 
 /** Parses the arguments and runs a verb; sets the exit code (docs/reference/errors.md). */
@@ -15,6 +16,7 @@ export async function runTree(
 ): Promise<void> {
   keepDebuggerShut();
   avoidDeadlockAtExit();
+  avoidFastApiCalls();
   tuneV8('command');
   dropForeignVariables(process.env);
   try {
