@@ -18,7 +18,7 @@ const sources = readdirSync(join(root, 'src'), { recursive: true, encoding: 'utf
 const pureFolders =
   /^(chain\/(ledger|protocol)|coordinator\/(registry|detector)|proxy\/routing|raft|telemetry|net\/(hpack|http2))\/|^server\/(stores\/policy|bootstrap\/(intent|joining)|recovery-plan|life)\.ts/;
 const shells =
-  /^(net\/http2\/server|raft\/(runtime|peer-links|durable-record|raft)|telemetry\/(exporter|otlp|otlp-transport|sdk-resource|log|metrics|metrics-sum|peers|service|traces|wall-time))\.ts$/;
+  /^(net\/http2\/server|raft\/(runtime|peer-links|durable-record|raft)|telemetry\/(exporter|otlp|otlp-transport|sdk|log|metrics|metrics-sum|peers|service|traces|wall-time))\.ts$/;
 
 t.test('cores know no clock, no chance, no I/O and no RxJS', async (t) => {
   for (const { file, text } of sources) {

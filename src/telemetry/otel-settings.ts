@@ -105,7 +105,7 @@ function collectorOf(flags: TracingFlags, variables: Variables): CollectorSettin
     requestMs: variables.count(variables.ofExporter('TIMEOUT')) ?? 5_000,
     delayMs: variables.count('OTEL_BSP_SCHEDULE_DELAY') ?? 1_000,
     // A request costs as much as several hundred spans.
-    batchMax: Math.min(queueMax, variables.count('OTEL_BSP_MAX_EXPORT_BATCH_SIZE') ?? 4_096),
+    batchMax: Math.min(queueMax, variables.count('OTEL_BSP_MAX_EXPORT_BATCH_SIZE') ?? 1_024),
     queueMax,
   };
 }

@@ -1,31 +1,28 @@
 import type { IOtlpExportDelegate } from '@opentelemetry/otlp-exporter-base';
+import { ProtobufTraceSerializer } from '@opentelemetry/otlp-transformer';
 import { pause, systemClock } from '../base/clock.js';
 import { alsoForAddresses } from '../base/grpc-tls.js';
 import { bypassHttpProxy } from '../base/http-proxy.js';
 import { systemRandom } from '../base/random.js';
-import type { Loss, Transport } from './exporter.js';
+import type { Loss } from './exporter.js';
 import type { CollectorSettings } from './otel-settings.js';
-import { resourceOf } from './otlp.js';
 import { retryDelayMs } from './otlp-retry.js';
-import type { Instance } from './span.js';
-import { exportRequest, SpanBatch } from './span-batch.js';
 
 /** Takes an encoded request. */
 type Delegate = IOtlpExportDelegate<Uint8Array>;
 
+/** The way to a collector. */
+export interface Transport {
+  /** Resolves after the last retry. It never rejects. */
+  send(request: Uint8Array): Promise<Loss | undefined>;
+  close(): Promise<void>;
+}
+
 /**
- * Loads OpenTelemetry's libraries, which send the requests. They read the standard variables for headers, compression,
- * certificates and the resource.
- * @param version of this program
+ * OpenTelemetry's libraries send the requests, and read the standard variables for headers, compression and certificates. Unlike their
+ * exporters, this one retries over gRPC, and reports the spans that a collector rejects.
  */
-export async function connectToCollector(
-  settings: CollectorSettings,
-  own: Instance,
-  version: string,
-): Promise<Transport> {
-  const { sdkResource } = await import('./sdk-resource.js');
-  const resource = SpanBatch.resource(await sdkResource(resourceOf(own, version)));
-  const { ProtobufTraceSerializer } = await import('@opentelemetry/otlp-transformer');
+export async function connectToCollector(settings: CollectorSettings): Promise<Transport> {
   /** The library only logs a response. One request runs at a time, so this belongs to the present one. */
   let rejected: Loss | undefined;
   const delegate = await delegateOf(settings, (response) => {
@@ -34,13 +31,13 @@ export async function connectToCollector(
     const why = `the collector rejected ${count} spans: ${errorMessage.slice(0, reasonLengthMax)}`;
     if (count > 0) rejected = { count, why };
   });
-  const send = async (spans: Uint8Array): Promise<Loss | undefined> => {
+  const send = async (request: Uint8Array): Promise<Loss | undefined> => {
     rejected = undefined;
-    const error = await retried(delegate, exportRequest(resource, version, spans), settings);
+    const error = await retried(delegate, request, settings);
     return error === undefined ? rejected : { why: error.message };
   };
   return {
-    send: (spans) => send(spans).catch((thrown: unknown) => ({ why: String(thrown) })),
+    send: (request) => send(request).catch((thrown: unknown) => ({ why: String(thrown) })),
     close: () => delegate.shutdown(),
   };
 }

@@ -22,8 +22,7 @@ async function spanConverter(
     const name = `${own.service}/${own.instance}`;
     const resource = known.get(name) ?? resources.resourceFromAttributes(resourceOf(own, version));
     known.set(name, resource);
-    // `parentSpanContext` is undefined at a root, as in the SDK's own spans.
-    return new EndedSpan(span, resource, scope) as ReadableSpan;
+    return endedSpan(span, resource, scope);
   };
 }
 
@@ -35,9 +34,16 @@ export async function otlpJson(spans: readonly Span[], version: string): Promise
   return `${new TextDecoder().decode(bytes)}\n`;
 }
 
-/**
- * Shows one of our spans to the SDK's serializer. It is made when the span is over, without a tracer.
- */
+/** One of our spans in the form of the SDK. It is made when the span is over, without a tracer. */
+export function endedSpan(
+  span: Span,
+  resource: ReadableSpan['resource'],
+  scope: ReadableSpan['instrumentationScope'],
+): ReadableSpan {
+  // `parentSpanContext` is undefined at a root, as in the SDK's own spans.
+  return new EndedSpan(span, resource, scope) as ReadableSpan;
+}
+
 class EndedSpan implements Omit<ReadableSpan, 'parentSpanContext'> {
   readonly resource: ReadableSpan['resource'];
   readonly instrumentationScope: ReadableSpan['instrumentationScope'];

@@ -2,14 +2,11 @@ import { readFileSync } from 'node:fs';
 import { Metadata, ServerCredentials } from '@grpc/grpc-js';
 import t from 'tap';
 import { systemClock } from '../../src/base/clock.js';
-import {
-  CollectorExporter,
-  type ExporterOptions,
-  type Loss,
-} from '../../src/telemetry/exporter.js';
+import { CollectorExporter, type ExporterOptions } from '../../src/telemetry/exporter.js';
 import { type TracingFlags, tracingSettings } from '../../src/telemetry/otel-settings.js';
 import { retryDelayMs } from '../../src/telemetry/otlp-retry.js';
 import { connectToCollector } from '../../src/telemetry/otlp-transport.js';
+import { startSdk } from '../../src/telemetry/sdk.js';
 import { SpanKind, spanOf } from '../../src/telemetry/span.js';
 import { until } from '../../tools/lab/base/until.js';
 import { Certified } from '../support/certified.js';
@@ -19,16 +16,18 @@ const own = { service: 'keychaindb-server', instance: 's1', server: 's1' };
 const ids = { traceId: '0af7651916cd43dd8448eb211c80319c', spanId: 'b7ad6b7169203331' };
 const plain = spanOf(own, { ...ids, name: 'plain', startUs: 1, endUs: 2 });
 
-function exporterOf(flags: TracingFlags, more: Partial<ExporterOptions> = {}): CollectorExporter {
+function exporterOf(
+  flags: TracingFlags,
+  more: Partial<ExporterOptions> & { batchMax?: number } = {},
+) {
   const { collector } = tracingSettings(flags, { OTEL_EXPORTER_OTLP_TIMEOUT: '60000' });
   if (collector === undefined) throw new Error('tracing is off');
-  const connect = () => connectToCollector(collector, own, '1.2.3');
+  const settings = { ...collector, ...more };
   return new CollectorExporter({
-    ...collector,
-    connect,
+    start: (sent) => startSdk(settings, { own, version: '1.2.3' }, sent),
     clock: systemClock,
     losing: () => undefined,
-    ...more,
+    ...settings,
   });
 }
 
@@ -114,32 +113,37 @@ for (const otlpProtocol of ['http', 'grpc'] as const) {
 }
 
 t.test(
-  'while the collector hangs the queue stays bounded, and the loss is reported once',
+  'until the collector answers the queue stays bounded, and the loss is reported once',
   async (t) => {
-    const answers: ((loss: Loss | undefined) => void)[] = [];
+    const collector = await startCollector();
+    t.teardown(() => collector.close());
     const reports: string[] = [];
-    const send = () => new Promise<Loss | undefined>((answer) => answers.push(answer));
     const exporter = exporterOf(
-      { otlp: 'http://127.0.0.1' },
-      {
-        batchMax: 2,
-        queueMax: 4,
-        connect: async () => ({ send, close: async () => undefined }),
-        losing: (_, why) => reports.push(why),
-      },
+      { otlp: collector.httpUrl },
+      { batchMax: 2, queueMax: 4, losing: (_, why) => reports.push(why) },
     );
+    t.teardown(() => exporter.close());
     await exporter.begin();
     for (let n = 0; n < 7; n += 1) exporter.record(plain);
     t.same(exporter.meter, { exported: 0, dropped: 3, queued: 4, limit: 4 });
-    t.equal(answers.length, 1, 'one request at a time');
-    for (const failure of [{ why: 'refused' }, undefined]) {
-      answers.shift()?.(failure);
-      await new Promise(setImmediate);
-    }
-    t.same(exporter.meter, { exported: 2, dropped: 5, queued: 0, limit: 4 });
+    await until('the queue is empty', () => exporter.meter.queued === 0);
+    t.same(exporter.meter, { exported: 4, dropped: 3, queued: 0, limit: 4 });
     t.same(reports, ['4 spans wait for the collector']);
   },
 );
+
+t.test('a batch that gRPC would refuse goes out in parts, and a stop sends the rest', async (t) => {
+  const collector = await startCollector();
+  t.teardown(() => collector.close());
+  const exporter = exporterOf({ otlp: collector.grpcUrl, otlpProtocol: 'grpc' }, { batchMax: 50 });
+  await exporter.begin();
+  const attributes = { text: 'x'.repeat(100_000) };
+  for (let n = 0; n < 50; n += 1) exporter.record({ ...plain, attributes });
+  await until('the large spans are sent', () => exporter.meter.queued === 0, 60_000);
+  exporter.record(plain);
+  await exporter.close();
+  t.same([collector.spans.length, collector.requests], [51, 3]);
+});
 
 t.test('over gRPC with TLS, a collector at an IP address needs a certificate for it', async (t) => {
   const certified = await Certified.make(t);
@@ -156,7 +160,7 @@ t.test('over gRPC with TLS, a collector at an IP address needs a certificate for
       { OTEL_EXPORTER_OTLP_TIMEOUT: '3000' },
     ).collector;
     if (settings === undefined) throw new Error('tracing is off');
-    const transport = await connectToCollector(settings, own, '1.2.3');
+    const transport = await connectToCollector(settings);
     t.teardown(() => transport.close());
     return transport.send(new Uint8Array());
   }

@@ -21,7 +21,6 @@ import { RecentLoad } from '../../telemetry/load.js';
 import { startLog } from '../../telemetry/log.js';
 import { Metrics, type MetricTable } from '../../telemetry/metrics.js';
 import { tracingSettings } from '../../telemetry/otel-settings.js';
-import { connectToCollector } from '../../telemetry/otlp-transport.js';
 import { Traces } from '../../telemetry/traces.js';
 import { Traffic } from '../../telemetry/traffic.js';
 import { WallTime } from '../../telemetry/wall-time.js';
@@ -177,8 +176,11 @@ function startTelemetry({ role, flags, worker, server }: HostOptions): ProcessTe
   const exporter =
     collector &&
     new CollectorExporter({
-      ...collector,
-      connect: () => connectToCollector(collector, own, version()),
+      queueMax: collector.queueMax,
+      start: async (sent) => {
+        const { startSdk } = await import('../../telemetry/sdk.js');
+        return startSdk(collector, { own, version: version() }, sent);
+      },
       clock: systemClock,
       losing: (isLosing, why) => {
         if (isLosing) log.warn({ otlp, why }, 'spans are lost: the data path does not wait');
