@@ -19,7 +19,6 @@ import { capCpu } from './cgroups.js';
 import { addReplicas, type ClusterOptions, startCluster } from './cluster.js';
 import { allOk, etcdPut, etcdRange, grpcCall, h2load, type Span } from './h2load.js';
 import { pacedWrites, valueBytes } from './paced-writer.js';
-import { alternate, type Comparison, compare } from './report.js';
 import type { Settings } from './settings.js';
 
 /** The writer puts these keys in turn, and each server is asked for one of them. */
@@ -84,46 +83,6 @@ export async function ownReads(
   const [rate, lone = rate] = await reads([cluster, ...beside], settings);
   await mustServe(cluster, members);
   return { ...rate, toLone: rate.perSecond / lone.perSecond };
-}
-
-/**
- * Checks the capped figures without a cap, and with the default intervals. A machine with two cores can load only one server fully, so
- * the members take turns, and so does a lone server. Compares the slowest member with the lone server.
- */
-export async function wholeCoreReads(
-  members: number,
-  { rounds, seconds, warmUp }: Settings,
-): Promise<Comparison> {
-  const [cluster, lone] = [
-    await startCluster({ count: members }),
-    await startCluster({ count: 1 }),
-  ];
-  const request = grpcCall(etcdRange, keyAt(0));
-  const writer = { keys, value: randomBytes(valueBytes), perSecond: writesPerSecond };
-  const loneSide = { server: await headOf(lone), head: await headOf(lone) };
-  const head = await headOf(cluster);
-  let answers = 0;
-  const read = async (side: typeof loneSide, seconds: number): Promise<{ perSecond: number }> => {
-    const [count] = await Promise.all([
-      h2load(side.server, { request, connections, streams: readsInFlight / connections, seconds }),
-      pacedWrites(side.head, { ...writer, seconds }),
-    ]);
-    answers += count;
-    return { perSecond: count / seconds };
-  };
-  const all: Comparison[] = [];
-  await allOk([cluster, lone], async () => {
-    await read(loneSide, 1 + warmUp);
-    for (const server of cluster.processes) {
-      await read({ server, head }, 1 + warmUp);
-      const pairs = await alternate([{ server, head }, loneSide], rounds, (side) =>
-        read(side, seconds),
-      );
-      all.push(compare(pairs, 'perSecond'));
-    }
-    return answers;
-  });
-  return all.reduce((slowest, each) => (each.ratio < slowest.ratio ? each : slowest));
 }
 
 /** Reads of one server whose workers each have a cap of their own. etcd gets the CPU of all these processes. */

@@ -1,9 +1,7 @@
 /* npm run bench -- [PART…] [FLAGS]: README.md here explains both. */
 import { parseArgs } from 'node:util';
-import { apiRows, apis } from './apis.js';
 import { comparison, comparisonRows } from './comparison.js';
 import { costRows, costs } from './costs.js';
-import { growth, growthRows } from './growth.js';
 import { large, largeRows } from './large.js';
 import { network, networkRows } from './network.js';
 import { perf, perfRows } from './perf.js';
@@ -24,9 +22,7 @@ const parts: Readonly<Record<string, Part>> = {
   speed: { rows: speedRows, run: speed },
   network: { rows: networkRows, run: network },
   costs: { rows: costRows, run: costs },
-  growth: { rows: growthRows, run: growth },
   large: { rows: largeRows, run: large },
-  apis: { rows: apiRows, run: apis },
   scaling: { rows: scalingRows, run: scaling },
   perf: { rows: perfRows, run: perf },
   profile: { rows: profileRows, run: profile },
@@ -52,8 +48,7 @@ const { values, positionals } = parseArgs({
     zones: { type: 'string' },
     share: { type: 'string', default: '0.15' },
     stretch: { type: 'string' },
-    'data-mb': { type: 'string' },
-    chart: { type: 'string' },
+    'data-mb': { type: 'string', default: '2000' },
     profiles: { type: 'string' },
   },
 });
@@ -61,8 +56,8 @@ const { values, positionals } = parseArgs({
 const names = positionals.length > 0 ? positionals : ['compare'];
 /** More and shorter rounds give the comparison steadier medians in the same time. */
 const defaults = names.includes('compare')
-  ? { rounds: '5', seconds: '1', dataMb: '2000' }
-  : { rounds: '3', seconds: '1.5', dataMb: '1000' };
+  ? { rounds: '5', seconds: '1' }
+  : { rounds: '3', seconds: '1.5' };
 
 const settings: Settings = {
   rows: values.rows?.split(','),
@@ -86,8 +81,7 @@ const settings: Settings = {
   zones: values.zones?.split(','),
   share: numberOf('share', values.share, 0.04),
   stretch: numberOf('stretch', values.stretch ?? `${Math.max(1, 1 / Number(values.share))}`, 1),
-  dataMb: numberOf('data-mb', values['data-mb'] ?? defaults.dataMb, 1),
-  chart: values.chart,
+  dataMb: numberOf('data-mb', values['data-mb'], 1),
   profiles: values.profiles,
 };
 

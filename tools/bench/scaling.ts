@@ -1,22 +1,16 @@
-import { writeFile } from 'node:fs/promises';
 import * as capped from './capped-loads.js';
-import { chartOf } from './chart.js';
 import { cleanUp, etcdVersion } from './programs.js';
-import { standbySeconds, writesAmidFaults } from './replica-faults.js';
 import { attempt, printRow, printTable, shown } from './report.js';
-import { type Figures, goalRows, ratioOf, seriesOf } from './scaling-goals.js';
 import { chosen, type Settings } from './settings.js';
 
-type Name = keyof Figures;
-type Measurements = { readonly [N in Name]-?: (settings: Settings) => Promise<Figures[N]> };
+type Rates = ReadonlyMap<string, capped.Rate | undefined>;
 
-const measurements: Measurements = {
+const measurements: Readonly<Record<string, (settings: Settings) => Promise<capped.Rate>>> = {
   'members-1': (settings) => capped.ownReads({ members: 1, replicas: 0 }, settings),
   'members-3': (settings) => capped.ownReads({ members: 3, replicas: 0 }, settings),
   'members-5': (settings) => capped.ownReads({ members: 5, replicas: 0 }, settings),
   'members-7': (settings) => capped.ownReads({ members: 7, replicas: 0 }, settings),
   replicas: (settings) => capped.ownReads({ members: 3, replicas: 4 }, settings),
-  'whole-core': (settings) => capped.wholeCoreReads(5, settings),
   'etcd-1': (settings) => capped.etcdReads(1, settings),
   'etcd-3': (settings) => capped.etcdReads(3, settings),
   'etcd-5': (settings) => capped.etcdReads(5, settings),
@@ -27,15 +21,13 @@ const measurements: Measurements = {
   'workers-etcd': (settings) => capped.workerReads('etcd', 8, settings),
   writes: (settings) => capped.ownWrites(0, settings),
   'writes-replicas': (settings) => capped.ownWrites(4, settings),
-  faults: writesAmidFaults,
-  standby: standbySeconds,
 };
 
-export const scalingRows = Object.keys(measurements) as readonly Name[];
+export const scalingRows = Object.keys(measurements);
 
 /** What further members and replicas add to reads, and what they cost writes. */
 export async function scaling(settings: Settings): Promise<void> {
-  const { share, stretch, chart } = settings;
+  const { share, stretch } = settings;
   const header = [
     '',
     'a second',
@@ -46,23 +38,21 @@ export async function scaling(settings: Settings): Promise<void> {
   ];
   const caps = `Each server capped at ${share} of a CPU, with ${shown(stretch)} times its intervals`;
   printTable(`${caps}, beside etcd ${etcdVersion()}`, header);
-  let figures: Figures = {};
-  for (const name of chosen(scalingRows, settings.rows)) {
-    const figure = await attempt<Figures[Name]>(name, () => measurements[name](settings));
+  const rates = new Map<string, capped.Rate | undefined>();
+  const wanted = chosen(scalingRows, settings.rows);
+  for (const [name, measure] of Object.entries(measurements)) {
+    if (!wanted.includes(name)) continue;
+    const rate = await attempt(name, () => measure(settings));
     await cleanUp();
-    figures = { ...figures, [name]: figure };
-    if (typeof figure === 'object' && 'perSecond' in figure) printRow(rowOf(name, figure, figures));
+    rates.set(name, rate);
+    if (rate !== undefined) printRow(rowOf(name, rate, rates));
   }
-  printTable('Scaling', ['', 'figure', 'goal', 'met']);
-  for (const row of goalRows(figures, settings.dataMb)) printRow(row);
-  const title = `Strong reads a second, each server capped at ${share} of a CPU`;
-  if (chart !== undefined) await writeFile(chart, chartOf(title, seriesOf(figures)));
 }
 
-function rowOf(name: Name, rate: capped.Rate, figures: Figures): readonly string[] {
+function rowOf(name: string, rate: capped.Rate, rates: Rates): readonly string[] {
   const one = name.startsWith('etcd') ? 'etcd-1' : 'members-1';
-  const times =
-    rate.toLone ?? ratioOf(rate, figures[name.startsWith('workers') ? 'workers-0' : one]);
+  const lone = rates.get(name.startsWith('workers') ? 'workers-0' : one);
+  const times = rate.toLone ?? rate.perSecond / (lone?.perSecond ?? Number.NaN);
   return [
     name,
     shown(rate.perSecond),

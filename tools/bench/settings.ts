@@ -34,8 +34,6 @@ export interface Settings {
   readonly stretch: number;
   /** Megabytes of values in the row `standby`, and in the large store of `compare`. */
   readonly dataMb: number;
-  /** File for the chart of the part `scaling`. */
-  readonly chart: string | undefined;
   /** Directory in which the part `profile` leaves V8's profiles. */
   readonly profiles: string | undefined;
 }

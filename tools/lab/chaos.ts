@@ -1,5 +1,5 @@
 /* Injects each fault into a new cluster of real processes, under a load: npm run chaos -- --help */
-import { faultNamed, placesInEtcd } from './runner/faults.js';
+import { faultNamed } from './runner/faults.js';
 import { commandOf, count, type Flags, list } from './runner/flags.js';
 import type { ClusterPlan, Plan } from './runner/run/plan.js';
 import { clusterOf } from './runner/runner.js';
@@ -25,8 +25,7 @@ function clusterFor(name: string, needs: ClusterPlan): ClusterPlan {
     return { demo, from, ...(netns && { hasNetwork: true }) };
   }
   if (flags.nodes || netns || from) refuse(`${name} takes neither --nodes, --netns nor --from`);
-  const isInEtcd = placesInEtcd.includes(fault.place) && fault.places?.includes('follower');
-  return isInEtcd ? { product: 'etcd' } : {};
+  return {};
 }
 
 function plansOf(name: string): readonly Plan[] {

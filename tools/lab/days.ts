@@ -6,10 +6,7 @@ import { type Layout, type LayoutName, layoutNames, layouts } from './base/layou
 import { SeededRandom } from './base/seeded-random.js';
 import { daysOfAllLinkFaults, planBadLinks } from './runner/faults/bad-links.js';
 import { endings, events, layoutEndings } from './runner/faults/days.js';
-import { forgetfulDisks } from './runner/faults/forgetful-disks.js';
-import { mistakes } from './runner/faults/mistakes.js';
 import { nameFaults } from './runner/faults/names.js';
-import { slowCopies } from './runner/faults/slow-copies.js';
 import { commandOf, count, type Flags, list, products } from './runner/flags.js';
 import type { Plan } from './runner/run/plan.js';
 import { runSelection, seedsOf } from './runner/selection.js';
@@ -18,22 +15,18 @@ const defaults = { products, jobs: availableParallelism() };
 const flags = commandOf('days', 'Runs days of three random events and an ending.', defaults)
   .option('--days <n>', 'by default 60, or as many as cover all bad links', count)
   .option('--events <names>', 'in place of those that the seed draws; the same as --fault', list)
-  .option('--mistakes', 'an operator errs once a day; only KeychainDB runs')
-  .option('--membership', 'two events a day are forgetful disks, or changes during a slow copy')
   .option('--names', 'two events a day are restarts under stale, slow or absent names')
   .option('--bad-links', 'the days have lasting faults of the network (nft)')
   .addOption(
     new Option('--layout <name>', 'of servers in zones, which fail together; only KeychainDB runs')
       .choices(layoutNames)
-      .conflicts(['servers', 'mistakes', 'membership', 'names', 'badLinks']),
+      .conflicts(['servers', 'names', 'badLinks']),
   )
   .parse()
   .opts<
     Flags & {
       days?: number;
       events?: string[];
-      mistakes?: boolean;
-      membership?: boolean;
       names?: boolean;
       badLinks?: boolean;
       layout?: LayoutName;
@@ -48,10 +41,7 @@ function drawDay(seed: number): { servers: number; events: readonly string[] } {
   }
   const random = new SeededRandom(seed).fork();
   const drawn = Array.from({ length: eventsOfDay }, () => random.pick(Object.keys(events)));
-  const ofMembership = Object.keys({ ...forgetfulDisks, ...slowCopies });
-  if (flags.membership) for (const at of [0, 1]) drawn[at] = random.pick(ofMembership);
   if (flags.names) for (const at of [0, 1]) drawn[at] = random.pick(Object.keys(nameFaults));
-  if (flags.mistakes) drawn[eventsOfDay - 1] = random.pick(Object.keys(mistakes));
   const layout: Layout | undefined = flags.layout && layouts[flags.layout];
   const losesAll = layout && (layout.witness !== undefined || seed % 2 === 0);
   const ending = random.pick(Object.keys(losesAll ? layoutEndings : endings));
@@ -65,10 +55,10 @@ function planOf(seed: number): Plan {
     cluster: {
       count: day.servers,
       ...(flags.layout && { layout: flags.layout, product: 'keychaindb' }),
-      ...((flags.mistakes || flags.membership || flags.names) && { product: 'keychaindb' }),
+      ...(flags.names && { product: 'keychaindb' }),
     },
     faults: flags.events ?? flags.fault ?? day.events,
-    settings: { healSeconds: flags.healSeconds ?? (flags.badLinks || flags.membership ? 120 : 60) },
+    settings: { healSeconds: flags.healSeconds ?? (flags.badLinks ? 120 : 60) },
   };
 }
 

@@ -1,4 +1,4 @@
-import { renameSync, rmSync, writeFileSync } from 'node:fs';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
@@ -60,19 +60,6 @@ export function bucketStore(pid: number): Store {
     return () => process.kill(pid, 'SIGCONT');
   };
   return { url: 's3://bucket/table', outage: 'hung', interrupt };
-}
-
-export function folderStore(dir: string): Store {
-  const url = join(dir, 'archive');
-  const interrupt = (): (() => void) => {
-    renameSync(url, `${url}.away`);
-    writeFileSync(url, '');
-    return () => {
-      rmSync(url);
-      renameSync(`${url}.away`, url);
-    };
-  };
-  return { url, outage: 'refusing', interrupt };
 }
 
 export async function* measure(store: Store, options: TableOptions): AsyncIterable<Row> {

@@ -6,13 +6,8 @@ import { badLinks, positions } from './faults/bad-links.js';
 import { cutEndsOff, freezePairs } from './faults/connections.js';
 import { damage } from './faults/damage.js';
 import { endings, events, layoutEndings, type Scene, sceneOf } from './faults/days.js';
-import { forgetfulDisks } from './faults/forgetful-disks.js';
 import { fillDisks } from './faults/full-disks.js';
-import { fullLoad } from './faults/full-load.js';
-import { changeMembership } from './faults/membership.js';
-import { mistakes } from './faults/mistakes.js';
 import { nameFaults } from './faults/names.js';
-import { overload } from './faults/overload.js';
 import {
   kill,
   killLeader,
@@ -23,16 +18,6 @@ import {
   wait,
 } from './faults/processes.js';
 import { atRandom } from './faults/random.js';
-import {
-  delaySyncs,
-  type Goal,
-  losePackets,
-  type Sickness,
-  sicken,
-  stopOften,
-} from './faults/sick-server.js';
-import { slowCopies } from './faults/slow-copies.js';
-import { changeTls, forge } from './faults/tls.js';
 import type { Pace } from './loads/requests.js';
 import type { ClusterPlan } from './run/plan.js';
 import type { Run } from './run/run.js';
@@ -42,8 +27,6 @@ export interface Fault {
   /** With `count` it needs servers. */
   readonly needs?: ClusterPlan;
   readonly checks?: readonly CheckName[];
-  /** It may ruin the cluster. The acknowledged writes are checked before it, and nothing after it. */
-  readonly isDestructive?: boolean;
   /** The loads that `chaos` permits, the default first. Empty: the fault sends its own requests. Undefined: any, and none by default. */
   readonly loads?: readonly string[];
   readonly pace?: Pace;
@@ -57,13 +40,10 @@ export interface Fault {
   readonly rounds?: number;
 }
 
-export const placesInEtcd = ['follower', 'leader'];
 /** The loads whose requests may fail. */
 const tolerant = ['mixed', 'ranges', 'locks', 'clients'] as const;
 const usual = ['steady', ...tolerant] as const;
 const brisk = { reads: 500, writes: 100 };
-/** Where no process is killed, a slow detection costs nothing. */
-const calm = ['--detection-ms=3000', '--read-lease-ms=1000', '--election-ms=1000'];
 
 const faults: Readonly<Record<string, Fault>> = {
   random: { inject: atRandom, loads: tolerant, nodes: 5 },
@@ -73,12 +53,6 @@ const faults: Readonly<Record<string, Fault>> = {
   leader: { inject: killLeader, loads: usual, rounds: 5 },
   stall: { inject: stall, loads: usual, pace: brisk, nodes: 5, rounds: 3, checks: ['no-eviction'] },
   restart: { inject: rollingRestart, loads: ['http', ...usual], nodes: 5, rounds: 1 },
-  membership: {
-    inject: changeMembership,
-    loads: ['steady', 'clients'],
-    pace: { reads: 200, writes: 60, timeoutMs: 20_000 },
-    needsRoles: true,
-  },
   freeze: {
     inject: freezePairs,
     loads: ['steady'],
@@ -93,22 +67,6 @@ const faults: Readonly<Record<string, Fault>> = {
     needsRoles: true,
     needs: { hasNetwork: true },
   },
-  tls: { inject: changeTls, loads: ['steady'], needs: { count: 3, flags: calm } },
-  forged: { inject: forge, loads: [], needs: { count: 3, flags: calm, isSecure: true } },
-  'forged-plain': {
-    inject: forge,
-    loads: [],
-    needs: { count: 3, flags: calm },
-    isDestructive: true,
-  },
-  overload: { inject: overload, loads: [], proxies: 1, needsRoles: true },
-  'full-load': { inject: fullLoad, loads: [], needs: { count: 3 }, checks: ['no-eviction'] },
-  'slow-sync': sick(delaySyncs(500)),
-  'very-slow-sync': sick(delaySyncs(6_000)),
-  'hung-disk': sick(delaySyncs(50_000), 'available'),
-  pauses: sick(stopOften({ stoppedMs: 2_000, runningMs: 3_000 })),
-  starved: sick(stopOften({ stoppedMs: 95, runningMs: 5 })),
-  'lossy-link': sick(losePackets),
   none: { inject: wait, checks: ['no-eviction'] },
   'restart-often': { inject: restartOften, needs: { count: 3 } },
   damage: { inject: damage, needs: { count: 3 } },
@@ -118,24 +76,12 @@ const faults: Readonly<Record<string, Fault>> = {
   },
   ...ofDays({
     ...events,
-    ...mistakes,
-    ...forgetfulDisks,
-    ...slowCopies,
     ...endings,
     ...layoutEndings,
   }),
   ...ofDays(nameFaults, { needs: { count: 3, hasNetwork: true, hasNames: true } }),
   ...ofDays(badLinks, { places: positions }),
 };
-
-function sick(sickness: Sickness, goal: Goal = 'fast'): Fault {
-  return {
-    inject: (run, place) => sicken(run, place, sickness, goal),
-    loads: [],
-    needs: { count: 3, isRelayed: sickness === losePackets },
-    places: ['middle', ...placesInEtcd],
-  };
-}
 
 function ofDays(
   rows: Readonly<Record<string, (scene: Scene, place: string) => Promise<void>>>,

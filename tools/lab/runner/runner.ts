@@ -31,7 +31,6 @@ export function clusterOf(plan: Plan): ClusterPlan {
 
 function checksOf(plan: Plan): readonly (readonly [string, Check])[] {
   const named = new Set<string>(rowsOf(plan).flatMap((row) => row.checks ?? []));
-  if (plan.faults.some((name) => faultNamed(name).isDestructive)) return [];
   const all = Object.entries<Check>(checks);
   return all.filter(([name, { isInEveryRun }]) => isInEveryRun || named.has(name));
 }
@@ -87,11 +86,6 @@ async function inject(run: Run, name: string): Promise<void> {
   const fault = faultNamed(name);
   await run.work();
   run.say(`== ${name}, after ${run.report.counts.get('writes')} writes`);
-  if (fault.isDestructive) {
-    await run.witness.stop();
-    for (const id of run.entrances) await run.witness.verifyAt(id);
-    for (const id of run.lab.ids) run.ignored.add(id);
-  }
   const rounds = fault.rounds === undefined ? 1 : (run.settings.rounds ?? fault.rounds);
   for (let round = 0; round < rounds; round += 1) await fault.inject(run, fault.place);
 }

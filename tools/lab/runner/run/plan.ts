@@ -7,7 +7,7 @@ import type { Counts } from '../../processes/namespaced.js';
 export interface ClusterPlan
   extends Pick<
     ServersOptions,
-    'product' | 'count' | 'program' | 'founding' | 'flags' | 'isSecure' | 'isRelayed' | 'withoutIpc'
+    'product' | 'count' | 'program' | 'founding' | 'flags' | 'isSecure' | 'withoutIpc'
   > {
   /** The processes of the demo run in place of `count` servers. */
   readonly demo?: Counts;
