@@ -33,7 +33,6 @@ import type { Acceptor, Channel, ChannelHandler } from '../rpc/streams/channel.j
 import { Keepalive } from '../rpc/streams/keepalive.js';
 import { pings } from '../rpc/streams/pings.js';
 import type { Prober } from '../rpc/streams/probe.js';
-import type { Logger } from '../telemetry/log.js';
 import { Clocks } from './clocks.js';
 import {
   type CoordinatorEffect,
@@ -44,10 +43,11 @@ import {
   step,
 } from './detector/core.js';
 import { factsOf } from './detector/detector.js';
+import { causes } from './detector/evictions.js';
 import { hasJustStarted, type Known } from './detector/state.js';
 import { nodesHeard, shownView } from './detector/status.js';
 import { Operator } from './operator.js';
-import { coordinatorPipelines } from './pipelines.js';
+import { type CoordinatorFollowers, detectorPipelines, logPipelines } from './pipelines.js';
 import type { PrepareRecords } from './prepare-records.js';
 import type { RegistryMachine } from './registry-machine.js';
 
@@ -70,7 +70,7 @@ export interface CoordinatorOptions {
   /** Absent: the level of records stays at the floor. */
   readonly prepareRecords?: PrepareRecords;
   readonly handshake?: Pick<Handshake, 'hearsOlderPeer' | 'keys' | 'peers'>;
-  readonly log?: Logger;
+  readonly followers?: CoordinatorFollowers;
   /** Called once; after it the process must end. */
   readonly fatal: (error: unknown) => void;
 }
@@ -87,6 +87,8 @@ export class CoordinatorHandle {
   readonly acceptHeartbeat: Acceptor<CoordinatorPush, NodeHeartbeat>;
   /** The changes that an operator asks for. */
   readonly operator: Operator;
+  /** The evictions since the start, by cause. */
+  readonly evicted = new Map<string, number>(causes.map((cause) => [cause, 0]));
   readonly #options: CoordinatorOptions;
   readonly #clock: Clock;
   /** The detector's clock, which measures the silence of nodes. */
@@ -114,7 +116,7 @@ export class CoordinatorHandle {
   #proposedAt: number | undefined;
 
   constructor(options: CoordinatorOptions) {
-    const { raft, registry, clock, timing } = options;
+    const { raft, registry, clock, timing, followers, fatal } = options;
     this.#options = options;
     this.#clock = clock;
     this.#restored = raft.status.applied;
@@ -129,9 +131,9 @@ export class CoordinatorHandle {
     this.#loop = new Loop({
       step: (input) => step(this.#state, this.#known(), input, this.#now),
       effects: this.#effects(),
-      fatal: options.fatal,
+      fatal,
     });
-    this.#loop.follow(coordinatorPipelines(this.#loop, options.log));
+    this.#loop.follow(detectorPipelines(this.#loop, followers?.log));
     this.view$ = registry.state$.pipe(
       map(({ view }) => view),
       filter(({ clusterId }) => clusterId.byteLength > 0),
@@ -162,7 +164,9 @@ export class CoordinatorHandle {
       registry.added$.pipe(map((id) => ({ type: 'MemberAdded', id }))),
       group$.pipe(map(() => ({ type: 'GroupChanged' }))),
     );
-    this.#running = inputs$.subscribe((input) => this.#give(input));
+    const pipelines = followers ? logPipelines(options, this, followers) : [];
+    this.#running = merge(...pipelines).subscribe({ error: fatal });
+    this.#running.add(inputs$.subscribe((input) => this.#give(input)));
     this.#running.add(this.#startTicks(awakeMs));
   }
 

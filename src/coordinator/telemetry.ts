@@ -1,7 +1,6 @@
-import { distinctUntilChanged, filter, map, mergeMap, pairwise, skipUntil, skipWhile } from 'rxjs';
 import { toHex } from '../base/bytes.js';
-import type { Cancel } from '../base/clock.js';
 import type { Member, MemberState, View } from '../gen/keychaindb/v1/coordinator.js';
+import type { RaftGroup } from '../gen/keychaindb/v1/log.js';
 import { isServing, isShort, nodesOf } from '../model/view.js';
 import { proposalsMax, uncommittedBytesMax } from '../raft/limits.js';
 import type { RaftMember, RaftStatus } from '../raft/raft.js';
@@ -19,13 +18,9 @@ import {
   describeEviction,
   stateName,
 } from '../telemetry/view-spans.js';
-import { causes } from './detector/evictions.js';
-import type { RegistryMachine } from './registry-machine.js';
 import type { CoordinatorHandle } from './runtime.js';
 
-export interface CoordinatorTracingOptions {
-  readonly raft: RaftMember;
-  readonly coordinator: CoordinatorHandle;
+export interface TracingOptions {
   /** Names the coordinator in its spans. */
   readonly own: Instance;
   readonly traces: SpanSink;
@@ -37,26 +32,37 @@ export interface CoordinatorTracingOptions {
 /** Joining members that are traced at the same time, at most. */
 const joinersMax = 64;
 
-/** Records views, joins and elections as traces and in the log. Returns a function that stops the recording. */
-export function traceCoordinator(options: CoordinatorTracingOptions): Cancel {
-  const { raft, coordinator, own, traces, log, micros } = options;
-  const record = (facts: SpanFacts): void => traces.record(spanOf(own, facts));
-  const joins = new Joins();
+/** Records views, joins and elections as traces and in the log. */
+export class CoordinatorTracing {
+  readonly #raft: RaftMember;
+  readonly #coordinator: CoordinatorHandle;
+  readonly #options: TracingOptions;
+  readonly #joins = new Joins();
   /** The end of the Raft log at the start: an earlier process has reported the changes up to here. */
-  const said = raft.status.last.index;
-  let isSaying = said === 0;
-  let before: View | undefined;
-  let status: RaftStatus | undefined;
-  let electionFrom = 0;
-  const following = coordinator.view$.subscribe((view) => {
+  readonly #reported: number;
+  #isReplaying: boolean;
+  #view: View | undefined;
+  #status: RaftStatus | undefined;
+  #electionFromUs = 0;
+
+  constructor(raft: RaftMember, coordinator: CoordinatorHandle, options: TracingOptions) {
+    this.#raft = raft;
+    this.#coordinator = coordinator;
+    this.#options = options;
+    this.#reported = raft.status.last.index;
+    this.#isReplaying = this.#reported > 0;
+  }
+
+  viewSeen(view: View): void {
+    const { log, micros } = this.#options;
     const endUs = micros();
-    const [eviction] = coordinator.evictionsOf(view);
-    const change = describeChange(before, view);
+    const [eviction] = this.#coordinator.evictionsOf(view);
+    const change = describeChange(this.#view, view);
     const why = eviction === undefined ? '' : `; ${describeEviction(eviction)}`;
-    const joined = joins.moved(view, endUs);
+    const joined = this.#joins.moved(view, endUs);
     // Every coordinator applies every view; the leader, which proposed it, records it.
-    if (raft.status.role === 'leader') {
-      const startUs = endUs - (coordinator.proposingForMs ?? 0) * 1_000;
+    if (this.#raft.status.role === 'leader') {
+      const startUs = endUs - (this.#coordinator.proposingForMs ?? 0) * 1_000;
       const attributes = {
         'keychaindb.chain.id': view.chainId,
         'keychaindb.epoch': view.epoch,
@@ -67,55 +73,50 @@ export function traceCoordinator(options: CoordinatorTracingOptions): Cancel {
           'keychaindb.eviction.evidence': eviction.evidence,
         }),
       };
-      record({ ...changeSpanOf(view), name: 'chain.view_change', startUs, endUs, attributes });
-      joined.forEach(record);
+      this.#record({
+        ...changeSpanOf(view),
+        name: 'chain.view_change',
+        startUs,
+        endUs,
+        attributes,
+      });
+      for (const facts of joined) this.#record(facts);
     }
-    const level = isSaying ? 'info' : 'debug';
-    log[level](
+    log[this.#isReplaying ? 'debug' : 'info'](
       { epoch: view.epoch, change, cause: eviction?.cause },
       `epoch ${view.epoch}: ${change}${why}`,
     );
-    before = view;
-  });
-  const elections = raft.status$.subscribe((next) => {
-    const was = status;
+    this.#view = view;
+  }
+
+  statusSeen(next: RaftStatus): void {
+    const { own, log, micros } = this.#options;
+    const was = this.#status;
     const { term, role, leader } = next;
-    status = next;
-    if (!isSaying && next.applied >= said) {
-      isSaying = true;
-      if (before) log.info({ epoch: before.epoch }, `goes on from epoch ${before.epoch}`);
+    this.#status = next;
+    if (this.#isReplaying && next.applied >= this.#reported) {
+      this.#isReplaying = false;
+      const epoch = this.#view?.epoch;
+      if (epoch !== undefined) log.info({ epoch }, `goes on from epoch ${epoch}`);
     }
     if (was === undefined) return;
     if (role !== was.role) log.debug({ term, role }, `now ${role}`);
-    if (!stands(was) && stands(next)) electionFrom = micros();
+    if (!stands(was) && stands(next)) this.#electionFromUs = micros();
     if (stands(was) && !stands(next)) {
-      const traceId = traceIdNamed('election', own.instance, term, electionFrom);
+      const startUs = this.#electionFromUs;
+      const traceId = traceIdNamed('election', own.instance, term, startUs);
       const ids = { traceId, spanId: spanIdOf(traceId, 'election') };
       const attributes = { 'keychaindb.raft.term': term, 'keychaindb.raft.won': role === 'leader' };
-      record({ ...ids, name: 'raft.election', startUs: electionFrom, endUs: micros(), attributes });
+      this.#record({ ...ids, name: 'raft.election', startUs, endUs: micros(), attributes });
     }
     if (leader !== was.leader) {
       log.info({ term, leader }, leader === undefined ? 'no leader is known' : `${leader} leads`);
     }
-  });
-  following.add(elections);
-  return () => following.unsubscribe();
-}
+  }
 
-/** The evictions since the start, by cause. Those that a coordinator applies again from its own log do not count. */
-function countEvictions(
-  raft: RaftMember,
-  coordinator: CoordinatorHandle,
-): ReadonlyMap<string, number> {
-  const counts = new Map<string, number>(causes.map((cause) => [cause, 0]));
-  const replayed = raft.status.last.index;
-  coordinator.view$
-    .pipe(
-      skipUntil(raft.status$.pipe(filter(({ applied }) => applied >= replayed))),
-      mergeMap((view) => coordinator.evictionsOf(view)),
-    )
-    .subscribe(({ cause }) => counts.set(cause, (counts.get(cause) ?? 0) + 1));
-  return counts;
+  #record(facts: SpanFacts): void {
+    this.#options.traces.record(spanOf(this.#options.own, facts));
+  }
 }
 
 const ofEvictions: MetricTable<ReadonlyMap<string, number>> = {
@@ -186,36 +187,31 @@ function joinSpans(view: View, member: Member, stages: Stage[], endUs: number): 
   return [{ traceId, spanId, name: 'chain.join', startUs, endUs, attributes, links }, ...parts];
 }
 
-/**
- * Writes an audit line for each node and coordinator that joins the cluster or is removed from it. It follows the committed state, not
- * the calls: a node joins by a heartbeat. The entries that a coordinator applies again after its start are not reported.
- */
-export function auditMembers(raft: RaftMember, registry: RegistryMachine, audit: AuditLog): Cancel {
-  const members$ = raft.status$.pipe(
-    skipWhile(({ leader, term }) => leader === undefined || raft.appliedEntry.at.generation < term),
-    distinctUntilChanged((a, b) => a.applied === b.applied),
-    map(() => {
-      const { members, others, witness } = registry.state.view;
-      const nodes = [...members, ...others].map((m) => [`node ${m.id}`, m.address] as const);
-      const { members: voters } = raft.appliedEntry.group;
-      return new Map<string, string>([
-        ...nodes,
-        ...(witness ? [[`witness ${witness.id}`, witness.address] as const] : []),
-        ...voters.map((m) => [`coordinator ${m.id}`, m.address] as const),
-      ]);
-    }),
-  );
-  const following = members$.pipe(pairwise()).subscribe(([before, after]) => {
-    for (const [verb, some, all] of [
-      ['join', after, before],
-      ['remove', before, after],
-    ] as const) {
-      for (const [name, address] of some) {
-        if (!all.has(name)) audit({ verb, user: '', reason: '', change: `${name} at ${address}` });
-      }
+/** By role and id, host:port of each node, witness and coordinator. */
+type Processes = ReadonlyMap<string, string>;
+
+export function processesOf(view: View, group: RaftGroup): Processes {
+  const { witness } = view;
+  return new Map<string, string>([
+    ...nodesOf(view).map((m) => [`node ${m.id}`, m.address] as const),
+    ...(witness ? [[`witness ${witness.id}`, witness.address] as const] : []),
+    ...group.members.map((m) => [`coordinator ${m.id}`, m.address] as const),
+  ]);
+}
+
+/** Writes an audit line for each process that has joined the cluster, or was removed from it. */
+export function auditMembers(
+  { before, after }: { readonly before: Processes; readonly after: Processes },
+  audit: AuditLog,
+): void {
+  for (const [verb, some, all] of [
+    ['join', after, before],
+    ['remove', before, after],
+  ] as const) {
+    for (const [name, address] of some) {
+      if (!all.has(name)) audit({ verb, user: '', reason: '', change: `${name} at ${address}` });
     }
-  });
-  return () => following.unsubscribe();
+  }
 }
 
 const ofRaft: MetricTable<RaftStatus> = {
@@ -283,8 +279,7 @@ export function coordinatorMetrics(
   metrics.table(ofRaft, () => raft.status);
   metrics.table(ofChain, () => coordinator);
   metrics.table(ofVoters, () => ({ raft: raft.status, view: coordinator.view }));
-  const evictions = countEvictions(raft, coordinator);
-  metrics.table(ofEvictions, () => evictions);
+  metrics.table(ofEvictions, () => coordinator.evicted);
   metrics.queues(() => [
     { name: 'proposals', length: raft.waiting, limit: proposalsMax },
     { name: 'uncommitted_bytes', length: raft.state.uncommittedBytes, limit: uncommittedBytesMax },

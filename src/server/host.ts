@@ -38,6 +38,8 @@ export interface ProcessHost extends Host {
 export interface Host {
   /** The server emits the events of its life here. */
   readonly life$: Subject<LifeEvent>;
+  /** Notes when a damaged store was given up, for a metric that outlasts a restart of the roles. */
+  readonly storeDiscarded?: (at: number) => void;
   readonly clock: Clock;
   readonly random: Random;
   /** Absent: the process is never taken for busy. */

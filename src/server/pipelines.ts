@@ -19,7 +19,7 @@ export interface LifeFollowers {
 
 export function lifePipelines(
   loop: Pick<Loop<LifeInput, LifeEvent, never>, 'events$' | 'give'>,
-  { life$, telemetry }: Pick<Host, 'life$' | 'telemetry'>,
+  { life$, telemetry, storeDiscarded }: Pick<Host, 'life$' | 'telemetry' | 'storeDiscarded'>,
   { id, report$ }: LifeFollowers,
 ): readonly Observable<unknown>[] {
   return [
@@ -28,6 +28,11 @@ export function lifePipelines(
     life$.pipe(
       scan(evolveLife, uneventfulLife),
       tap((report) => report$.next(report)),
+    ),
+    life$.pipe(
+      filter((event) => event.type === 'StoreQuarantined'),
+      filter(({ copy }) => copy.reason === 'damaged'),
+      tap(({ copy }) => storeDiscarded?.(copy.at)),
     ),
     life$.pipe(
       filter(({ type }) => type === 'Halted'),

@@ -7,7 +7,7 @@ import { rethrow } from '../../src/coordinator/lone-group.js';
 import { encodeRegistry } from '../../src/coordinator/registry/registry-state.js';
 import { RegistryMachine } from '../../src/coordinator/registry-machine.js';
 import { CoordinatorHandle } from '../../src/coordinator/runtime.js';
-import { coordinatorMetrics, traceCoordinator } from '../../src/coordinator/telemetry.js';
+import { coordinatorMetrics } from '../../src/coordinator/telemetry.js';
 import {
   ChainStatusResponse,
   ClusterStatusResponse,
@@ -158,15 +158,16 @@ export class PlayedChain {
       this.#nodes.some(({ id, process }) => address === `${id}:1` && process === 'dead')
         ? ('refused' as const)
         : ('accepted' as const);
+    const traces = new Traces(own);
+    const log = pino({}, { write: (line) => this.lines.push(JSON.parse(line) as LogLine) });
+    const micros = (): number => 1_000 * clock.wall();
+    const unused = { audit: () => {}, registrySeen: () => {}, groupSeen: () => {} };
     const coordinator = new CoordinatorHandle({
       ...{ raft, registry, clock, timing, fatal: rethrow },
       random: new SeededRandom(2),
       prober: { probe },
+      followers: { own, traces, log, micros, ...unused },
     });
-    const traces = new Traces(own);
-    const log = pino({}, { write: (line) => this.lines.push(JSON.parse(line) as LogLine) });
-    const micros = (): number => 1_000 * clock.wall();
-    traceCoordinator({ raft, coordinator, own, traces, log, micros });
     this.#metrics = Metrics.ofProcess(own, 'test', traces);
     coordinatorMetrics(this.#metrics, raft, coordinator, new RequestMeter());
     this.#clock = clock;

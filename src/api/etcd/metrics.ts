@@ -1,5 +1,4 @@
 import { status } from '@grpc/grpc-js';
-import { distinctUntilChanged, filter, map, type Observable } from 'rxjs';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { DescribeResponse } from '../../gen/keychaindb/v1/server.js';
 import { operationNamed } from '../../model/operations/lookup.js';
@@ -23,10 +22,6 @@ interface ServerFacts {
   readonly isReady: boolean;
 }
 
-function headId(view: View | undefined): string | undefined {
-  return headOf(view)?.id;
-}
-
 /** A serving node knows by its read lease that the head lives. A replica knows it by its feed. A node that catches up relies on the coordinators. */
 function hasLeader({ id, view, own, lacksMajority, isReady }: ServerFacts): boolean {
   if (servingOf(view).some((m) => m.id === id)) return own.hasReadLease;
@@ -46,7 +41,7 @@ const etcdGauges: readonly Gauge[] = [
   [
     'etcd_server_is_leader',
     '1 at the head.',
-    (facts) => Number(hasLeader(facts) && headId(facts.view) === facts.id),
+    (facts) => Number(hasLeader(facts) && headOf(facts.view)?.id === facts.id),
   ],
   [
     'etcd_mvcc_db_total_size_in_bytes',
@@ -87,7 +82,7 @@ const etcdGauges: readonly Gauge[] = [
 ];
 
 export interface MeasuredServer {
-  readonly view$: Observable<View>;
+  headsSeen(): number;
   /** The durations of the log's writes. */
   readonly syncs: Histogram;
   facts(): ServerFacts;
@@ -103,14 +98,10 @@ export function serverMetrics(metrics: Metrics, server: MeasuredServer): void {
     'The quota; without one there is no series.',
     () => server.quotaBytes() ?? [],
   );
-  let heads = 0;
-  server.view$
-    .pipe(map(headId), filter(Boolean), distinctUntilChanged())
-    .subscribe(() => (heads += 1));
   metrics.counter(
     'etcd_server_leader_changes_seen_total',
     'Heads that this server has seen.',
-    () => heads,
+    server.headsSeen,
   );
   metrics.histogram(
     'etcd_disk_wal_fsync_duration_seconds',

@@ -12,7 +12,8 @@ import type { FindingsEvent } from './divergence/findings.js';
 type Reconciled = { link: number; dial: number; from: Name; after: EntryId };
 
 /**
- * Facts about a node, in the past tense. The state changes only through events, except for requests that wait for an answer.
+ * Facts about a node, in the past tense. Its log, view, links and findings change only through them. Waiting requests, the space
+ * alarm, timers and counters change without an event.
  * `../store/node-log.ts` says which of them are stored, and `../pipelines.ts` who follows them.
  */
 export type ChainEvent = ComparisonEvent | FindingsEvent | NodeEvent;

@@ -14,7 +14,7 @@ import { Handshake } from '../../rpc/handshake.js';
 import { RequestMemory } from '../../rpc/request-memory.js';
 import { ResponseMemory } from '../../rpc/response-budget.js';
 import { type ProtocolVersion, protocolVersion } from '../../rpc/streams/protocol-version.js';
-import type { Host, ProcessHost, ProcessTelemetry } from '../../server/host.js';
+import type { ProcessHost, ProcessTelemetry } from '../../server/host.js';
 import { startAuditLog } from '../../telemetry/audit-log.js';
 import { CollectorExporter } from '../../telemetry/exporter.js';
 import { RecentLoad } from '../../telemetry/load.js';
@@ -115,7 +115,8 @@ export function realHost(options: HostOptions): ProcessHost & { readonly network
     handshake,
     memory,
     directories,
-    life$: meteredLife(metrics),
+    life$: new Subject(),
+    storeDiscarded: meteredDiscards(metrics),
     telemetry,
     hasPeerTls: tls.processes !== undefined,
     hasClientTls: tls.clients !== undefined && !isPlain(flags, '--listen'),
@@ -137,18 +138,15 @@ function isFirstProcess({ server, worker }: Pick<HostOptions, 'server' | 'worker
 let discardedAt = 0;
 
 /** A peer repairs a small store between two scrapes, and the bad disk would go unnoticed. */
-function meteredLife(metrics: Metrics): Host['life$'] {
+function meteredDiscards(metrics: Metrics): (at: number) => void {
   metrics.gauge(
     'keychaindb_store_discarded_timestamp_seconds',
     'When this process last gave up a damaged store; 0: never.',
     () => discardedAt / 1_000,
   );
-  const life$: Host['life$'] = new Subject();
-  life$.subscribe((event) => {
-    if (event.type === 'StoreQuarantined' && event.copy.reason === 'damaged')
-      discardedAt = event.copy.at;
-  });
-  return life$;
+  return (at) => {
+    discardedAt = at;
+  };
 }
 
 /** The alerts compare with these. */

@@ -1,4 +1,4 @@
-import { distinctUntilChanged, distinctUntilKeyChanged, map, type Observable } from 'rxjs';
+import { distinctUntilChanged, map, type Observable } from 'rxjs';
 import { toHex } from '../../base/bytes.js';
 import { type Cancel, pause } from '../../base/clock.js';
 import { isUnanswered, KeychainError } from '../../base/errors.js';
@@ -7,6 +7,7 @@ import { commandLine } from '../../base/shell-command.js';
 import { version } from '../../base/version.js';
 import { Copies } from '../../coordinator/copies.js';
 import { CoordinatorGroup } from '../../coordinator/group.js';
+import type { CoordinatorFollowers } from '../../coordinator/pipelines.js';
 import {
   askToPrepare,
   type PrepareRecords,
@@ -15,7 +16,7 @@ import {
 import { RegistryMachine } from '../../coordinator/registry-machine.js';
 import { CoordinatorHandle } from '../../coordinator/runtime.js';
 import { coordinatorMethods } from '../../coordinator/service.js';
-import { auditMembers, coordinatorMetrics, traceCoordinator } from '../../coordinator/telemetry.js';
+import { coordinatorMetrics } from '../../coordinator/telemetry.js';
 import type { Founder } from '../../gen/keychaindb/v1/coordinator.js';
 import type { RaftGroup } from '../../gen/keychaindb/v1/log.js';
 import { RaftService } from '../../gen/keychaindb/v1/raft.js';
@@ -46,7 +47,7 @@ import { adoptStored, keepAddresses, keepKey } from '../stored-cluster.js';
 import type { StoreKeeper } from '../stores/keeper.js';
 import { type VoteStore, watchCoordinatorStore } from '../stores/vote-store.js';
 import { WaitReason } from '../waiting.js';
-import { recentMethod, recordChanges } from './recent.js';
+import { recentMethod, sampleLags } from './recent.js';
 
 /** A removed coordinator exits after this time: the request for its removal may have come through it, and waits for the answer. */
 export const removedExitMs = 1_000;
@@ -113,17 +114,14 @@ export class CoordinatorRole {
       recordLevel,
       prepareRecords: preparing(own.address, raise, host),
       handshake,
-      log: telemetry.log,
+      followers: followersOf(folder, host),
     });
     this.coordinator = coordinator;
     host.observer?.coordinatorStarted(raft, coordinator);
 
-    const { log, traces, metrics, wall } = telemetry;
-    const micros = (): number => wall.micros(clock.monotonic());
+    const { log, metrics } = telemetry;
     this.#cancels = [
-      traceCoordinator({ raft, coordinator, own: telemetry.own, traces, log, micros }),
-      recordChanges(registry.recent, { raft, coordinator }, clock),
-      auditMembers(raft, registry, telemetry.audit),
+      sampleLags(registry.recent, coordinator, clock),
       watchCoordinatorStore(folder, raft, keeper, host),
       ...(config.node === undefined ? [keepAddresses(folder, host)] : []),
       keepKey(folder, host),
@@ -186,6 +184,30 @@ export class CoordinatorRole {
     await raft.close();
     await this.#voter.log.close();
   }
+}
+
+function followersOf(
+  folder: DataFolder,
+  { handshake, telemetry, clock, fatal }: Host,
+): CoordinatorFollowers {
+  const { own, traces, log, audit, wall } = telemetry;
+  const bind = async (clusterId: Uint8Array): Promise<void> => {
+    adoptStored(handshake.cluster, clusterId, folder.dir);
+    await folder.bindCluster(clusterId);
+  };
+  return {
+    own,
+    traces,
+    log,
+    audit,
+    micros: () => wall.micros(clock.monotonic()),
+    registrySeen: ({ clusterId, view }) => {
+      if (clusterId.byteLength > 0) bind(clusterId).catch(fatal);
+      folder.raiseFormat(formatOfRecords(view.records)).catch(fatal);
+      handshake.peers.know(view);
+    },
+    groupSeen: ({ members }) => handshake.peers.knowGroup(members.map(({ address }) => address)),
+  };
 }
 
 /** A machine may not reach its own address from inside, so it prepares its own store by a call. */
@@ -251,18 +273,6 @@ async function startVoter(plan: CoordinatorPlan, config: ServerConfig, host: Hos
     rolledBack,
     fatal,
   });
-  const bind = async (clusterId: Uint8Array): Promise<void> => {
-    adoptStored(cluster, clusterId, folder.dir);
-    await folder.bindCluster(clusterId);
-  };
-  registry.state$.subscribe(({ clusterId, view }) => {
-    if (clusterId.byteLength > 0) bind(clusterId).catch(fatal);
-    folder.raiseFormat(formatOfRecords(view.records)).catch(fatal);
-    host.handshake.peers.know(view);
-  });
-  raft.status$
-    .pipe(distinctUntilKeyChanged('group'))
-    .subscribe(({ group }) => host.handshake.peers.knowGroup(group.members.map((m) => m.address)));
   void raft.removed.then(async () => {
     if (listed !== undefined) return;
     await pause(clock, removedExitMs);

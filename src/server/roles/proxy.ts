@@ -1,8 +1,8 @@
 import {
   BehaviorSubject,
-  combineLatest,
   distinctUntilChanged,
   map,
+  merge,
   Observable,
   of,
   type Subscription,
@@ -36,13 +36,14 @@ import {
 import { KVService, type Operation } from '../../gen/keychaindb/v1/kv.js';
 import { type DescribeResponse, ServerService } from '../../gen/keychaindb/v1/server.js';
 import { askedOf } from '../../model/operations/lookup.js';
-import { everyoneIn, headOf, nodesOf } from '../../model/view.js';
+import { everyoneIn, nodesOf } from '../../model/view.js';
 import type { Listener } from '../../net/http/endpoint.js';
 import { firstFailure, type HealthCheck } from '../../net/http/health.js';
 import type { Route } from '../../net/http/route.js';
 import { ClientMeter } from '../../proxy/client-meter.js';
 import { Audit } from '../../proxy/login/audit.js';
 import { proxyMetrics } from '../../proxy/metrics.js';
+import { viewPipelines } from '../../proxy/pipelines.js';
 import type { NodePlace } from '../../proxy/routing/state.js';
 import { type ProxyHandle, startProxy, strangerNotice } from '../../proxy/runtime.js';
 import type { ProxyTelemetry } from '../../proxy/tracing.js';
@@ -105,6 +106,10 @@ export class ProxyRole {
   readonly cluster: ClusterVerbs;
   /** The checks of the server that this proxy belongs to. A separate proxy has only that of a standby. */
   readonly serverChecks$: BehaviorSubject<readonly HealthCheck[]>;
+  headsSeen = 0;
+  readonly #serving$ = new BehaviorSubject(false);
+  /** Set when the proxy listens. */
+  #directory: ServerDirectory | undefined;
   readonly #id: string;
   readonly #plan: ProxyPlan;
   readonly #host: Host;
@@ -172,7 +177,6 @@ export class ProxyRole {
       notice: (text) => host.telemetry.log.warn(text),
     });
     const { view$, logins } = this.proxy;
-    this.#followViews();
     this.#watching = {
       view$,
       nodes: network.dialer(KVService.watch),
@@ -190,11 +194,23 @@ export class ProxyRole {
     this.#following.add(
       here && watchServerChecks(here, this.proxy, clock, ofNodes).subscribe(this.serverChecks$),
     );
+    this.#followViews();
   }
 
   #followViews(): void {
-    const { view$ } = this.proxy;
-    view$.subscribe((view) => view && this.#host.handshake.peers.expect(everyoneIn(view)));
+    const { handshake, fatal } = this.#host;
+    const pipelines = viewPipelines(this.proxy.view$, {
+      isHealthy$: this.serverChecks$.pipe(map((checks) => firstFailure(checks) === '')),
+      viewSeen: (view) => {
+        handshake.peers.expect(everyoneIn(view));
+        if (this.#near !== undefined) this.#directory?.follow(view);
+      },
+      headChanged: () => {
+        this.headsSeen += 1;
+      },
+      serving: (isServing) => this.#serving$.next(isServing),
+    });
+    merge(...pipelines).subscribe({ error: fatal });
   }
 
   readonly clusterId = (): Uint8Array => this.#host.handshake.cluster.id;
@@ -259,9 +275,7 @@ export class ProxyRole {
       operators: new Operators({ proxy, cluster, audit, isOpen: () => isOpen(this.#host) }),
       http: { routes, pages, keyBytesMax: limits.keyBytesMax, audit },
     });
-    combineLatest([proxy.view$, this.serverChecks$]).subscribe(([view, checks]) =>
-      listener.serving(headOf(view) !== undefined && firstFailure(checks) === ''),
-    );
+    this.#serving$.subscribe(listener.serving);
     return listener;
   }
 
@@ -283,7 +297,8 @@ export class ProxyRole {
     const describe: Describe = async ({ id, address }) =>
       id === here?.node.id ? here.describe() : this.#peers.describe(address);
     const directory = new ServerDirectory(describe);
-    if (node !== undefined) proxy.view$.subscribe((view) => directory.follow(view));
+    this.#directory = directory;
+    if (node !== undefined && proxy.view !== undefined) directory.follow(proxy.view);
     const reclaim = async (address: string): Promise<unknown> =>
       address === here?.address
         ? here.node.current?.reclaim()

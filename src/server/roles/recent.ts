@@ -3,7 +3,6 @@ import { type Cancel, type Clock, every } from '../../base/clock.js';
 import type { RecentChanges } from '../../coordinator/recent-changes.js';
 import type { CoordinatorHandle } from '../../coordinator/runtime.js';
 import { ServerService } from '../../gen/keychaindb/v1/server.js';
-import type { RaftMember } from '../../raft/raft.js';
 import { type Method, unary } from '../../rpc/method.js';
 import type { RequestMeter } from '../../telemetry/request-meter.js';
 import { slotMs } from '../../telemetry/traffic.js';
@@ -38,15 +37,12 @@ export function sampleTraffic({ clock, telemetry }: Host, meter: RequestMeter): 
   return () => cancel();
 }
 
-/** Records elections and lags. The registry records the views itself. */
-export function recordChanges(
+export function sampleLags(
   recent: RecentChanges,
-  { raft, coordinator }: { readonly raft: RaftMember; readonly coordinator: CoordinatorHandle },
+  coordinator: CoordinatorHandle,
   clock: Clock,
 ): Cancel {
-  const following = raft.status$.subscribe((status) => recent.statusSeen(status, clock.wall()));
-  following.add(every(clock, slotMs, () => recent.nodesSeen(coordinator.nodes(), clock.wall())));
-  return () => following.unsubscribe();
+  return every(clock, slotMs, () => recent.nodesSeen(coordinator.nodes(), clock.wall()));
 }
 
 export function recentMethod(recent: RecentChanges, clock: Clock): Method {

@@ -25,7 +25,6 @@ import type { Listener } from '../../net/http/endpoint.js';
 import { type HealthCheck, healthRoutes, isServerReady } from '../../net/http/health.js';
 import { bindRoutes } from '../../net/http/route.js';
 import { relayMethod } from '../../proxy/relay.js';
-import type { ProxyHandle } from '../../proxy/runtime.js';
 import { Account } from '../../rpc/account.js';
 import { type Method, unary } from '../../rpc/method.js';
 import { LocalNetwork } from '../../rpc/network.js';
@@ -320,7 +319,7 @@ class Server {
       this.#config,
       ofRole,
     );
-    if (here !== undefined) etcdMetrics(this.#host.telemetry.metrics, here, this.#proxy.proxy);
+    if (here !== undefined) etcdMetrics(this.#host.telemetry.metrics, here, this.#proxy);
   }
 
   /**
@@ -553,10 +552,10 @@ function relayedToPeers(proxy: ProxyRole): readonly Method[] {
 function etcdMetrics(
   metrics: Metrics,
   { node, coordinator, describe }: RolesHere,
-  proxy: ProxyHandle,
+  role: ProxyRole,
 ): void {
   serverMetrics(metrics, {
-    view$: proxy.view$,
+    headsSeen: () => role.headsSeen,
     syncs: node.meter.syncs,
     quotaBytes: () => node.current?.state.bounds.quotaBytes,
     facts: () => {
@@ -564,7 +563,7 @@ function etcdMetrics(
         coordinator !== undefined && coordinator.raft.status.leader === undefined;
       return {
         id: node.id,
-        view: proxy.view,
+        view: role.proxy.view,
         own: describe(),
         lacksMajority,
         isReady: node.isReady,
