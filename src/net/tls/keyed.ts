@@ -1,6 +1,6 @@
 import { constants } from 'node:crypto';
 import { connect, type Socket } from 'node:net';
-import type { TLSSocket, TlsOptions } from 'node:tls';
+import { createSecureContext, type SecureContext, type TLSSocket, type TlsOptions } from 'node:tls';
 import { type ClusterKey, keyName } from '../../base/cluster-key.js';
 import { anyServer } from '../../rpc/identity.js';
 import type { KeyRing } from '../../rpc/key-ring.js';
@@ -13,6 +13,17 @@ import { type Connector, shakeHands } from './secure-connector.js';
 const holder = { commonName: undefined, names: [anyServer] };
 /** OpenSSL binds a pre-shared key to SHA-256. */
 const ciphers = 'TLS_AES_128_GCM_SHA256';
+
+let context: SecureContext | undefined;
+
+/**
+ * When a cluster closes, its servers open all their streams again at once, and writes wait for that. So all dials share one context
+ * without CAs, and leave out the costly post-quantum key share: the pre-shared key goes into the session's keys anyway.
+ */
+function dialingContext(): SecureContext {
+  context ??= createSecureContext({ ciphers, minVersion: 'TLSv1.3', ecdhCurve: 'X25519', ca: [] });
+  return context;
+}
 
 /** Lets a TLS server take the key. */
 export function keyedOptions(ring: KeyRing): TlsOptions {
@@ -47,8 +58,7 @@ export function keyedConnector(
     socket.on('error', () => undefined);
     const secured = await shakeHands({
       socket,
-      ciphers,
-      minVersion: 'TLSv1.3',
+      secureContext: dialingContext(),
       pskCallback: () => ({ psk: Buffer.from(key.secret, 'hex'), identity: keyName(key) }),
       ...(protocol && { ALPNProtocols: [protocol] }),
     }).catch(() => undefined);
