@@ -84,12 +84,12 @@ export const groups: Readonly<Record<string, readonly string[]>> = {
     'flags-beside-etcd',
     'import',
     'kubeadm',
-    'patroni',
   ],
   move: ['move', 'move-at-random', 'copy-bad-days', 'move-kubernetes', 'move-patroni'],
   network: [
     'balancers',
     'nginx',
+    'h2spec',
     'http2-frames',
     'streams-of-one-connection',
     'workers',
@@ -103,7 +103,7 @@ export const groups: Readonly<Record<string, readonly string[]>> = {
     'chart-bad-days',
     'chart-sequences',
   ],
-  monitoring: ['alerts', 'tracing', 'traces-everywhere', 'kept-traces', 'jaeger'],
+  monitoring: ['alerts', 'tracing', 'traces-everywhere', 'kept-traces'],
   console: [
     'console',
     'console-chain',
