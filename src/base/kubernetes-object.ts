@@ -54,6 +54,11 @@ export function kubernetesObject(
   return { title, isSecret: false, isEncrypted: true, lines };
 }
 
+/** True: `kubernetesObject` conceals parts of this value. */
+export function holdsSecret(value: Uint8Array | undefined): boolean {
+  return value !== undefined && kubernetesObject(value)?.isSecret === true;
+}
+
 /** The lines, indented like YAML. */
 export function treeOf(lines: readonly ObjectLine[]): string[] {
   return lines.map(({ path, text, isPart }) =>
@@ -115,7 +120,10 @@ const accountAnnotation = 'kubernetes.io/service-account.';
 /** 'unreadable': it is encrypted, or stored as YAML or CBOR. Undefined: the value is no object of Kubernetes. It never throws. */
 export function identityOf(value: Uint8Array): ObjectIdentity | 'unreadable' | undefined {
   const start = String.fromCharCode(...value.subarray(0, 16));
-  if (/^(k8s:enc:|apiVersion: |\xd9\xd9\xf7)/.test(start)) return 'unreadable';
+  if (/^(k8s:enc:|\xd9\xd9\xf7)/.test(start)) return 'unreadable';
+  // A manifest that no API server has stored has no uid.
+  if (start.startsWith('apiVersion: '))
+    return textIn(value)?.includes('\n  uid: ') ? 'unreadable' : undefined;
   const found = start.startsWith('k8s\0')
     ? headInProtobuf(value.subarray(4))
     : /^\{"(kind|apiVersion)":/.test(start) && headInJson(value);
@@ -170,18 +178,18 @@ function headInProtobuf(bytes: Uint8Array): Head {
 }
 
 /** A number, or the bytes of a text or a message. */
-interface Field {
+export interface Field {
   readonly number: number;
   readonly value: bigint | Uint8Array;
 }
 
-interface Message {
+export interface Message {
   readonly fields: readonly Field[];
   /** False: the fields end early, at bytes that are no Protobuf. */
   readonly isWhole: boolean;
 }
 
-function messageIn(bytes: Uint8Array): Message {
+export function messageIn(bytes: Uint8Array): Message {
   const fields: Field[] = [];
   let at = 0;
   const varint = (): bigint | undefined => {
@@ -211,7 +219,7 @@ function messageIn(bytes: Uint8Array): Message {
 
 const noBytes = new Uint8Array(0);
 
-function bytesAt({ fields }: Message, wanted: number): Uint8Array {
+export function bytesAt({ fields }: Message, wanted: number): Uint8Array {
   const value = fields.find(({ number }) => number === wanted)?.value;
   return typeof value === 'object' ? value : noBytes;
 }

@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import t from 'tap';
+import t, { type Test } from 'tap';
 import {
   archived,
   loseAll,
@@ -17,6 +17,8 @@ import { ControlPlane } from '../../tools/lab/programs/control-plane.js';
 import { urlsOf } from '../../tools/lab/programs/secure-servers.js';
 import { needs, programPath } from '../support/programs.js';
 import { testDir } from '../support/test-dir.js';
+
+t.setTimeout(900_000);
 
 const programs = needs('kube-apiserver', 'kubectl');
 const maps = '/api/v1/namespaces/shop/configmaps';
@@ -94,8 +96,9 @@ t.test('Kubernetes outlives the loss of all disks, and a deletion', programs, as
   await loseAll(lab);
 });
 
-const withControllers = needs('kube-apiserver', 'kube-controller-manager', 'kube-scheduler');
+const withControllers = needs('kube-apiserver', 'kube-controller-manager');
 const labels = { app: 'db' };
+const widget = { apiVersion: 'example.com/v1', kind: 'Widget' };
 const statefulSet = {
   metadata: { name: 'db' },
   spec: {
@@ -164,16 +167,19 @@ async function fill(plane: ControlPlane, name: string): Promise<void> {
   const create = (group: string, kind: string, body: object) =>
     plane.call(`${group}/namespaces/${name}/${kind}`, 'POST', body);
   await plane.call('/api/v1/namespaces', 'POST', { metadata: { name } });
-  await create('/apis/apps/v1', 'statefulsets', statefulSet);
   for (const app of ['web', 'cart']) await create('/apis/apps/v1', 'deployments', deployment(app));
   const spec = { selector: { app: 'web' }, ports: [{ port: 80 }] };
   await create('/api/v1', 'services', { metadata: { name: 'web' }, spec });
-  const widget = { apiVersion: 'example.com/v1', kind: 'Widget' };
+  // The Widget stands for the resource of an operator.
   const { metadata } = await create('/apis/example.com/v1', 'widgets', {
     ...widget,
     metadata: { name: 'w' },
   });
   const ownerReferences = [{ ...widget, name: 'w', uid: Object(metadata).uid }];
+  await create('/apis/apps/v1', 'statefulsets', {
+    ...statefulSet,
+    metadata: { name: 'db', ownerReferences },
+  });
   await create('/api/v1', 'secrets', { metadata: { name: 'of-widget', ownerReferences } });
   await create('/api/v1', 'secrets', {
     metadata: { name: 'db' },
@@ -209,9 +215,9 @@ async function phaseOfVolume(plane: ControlPlane, name: string): Promise<string>
   return Object(await plane.call(`/api/v1/persistentvolumes/${name}`)).status.phase;
 }
 
-/** Resolves when its 3 Pods, its 3 volume claims and its ControllerRevision are gone, too. */
-async function deleteStatefulSet(plane: ControlPlane, namespace: string): Promise<void> {
-  await plane.call(`/apis/apps/v1/namespaces/${namespace}/statefulsets/db`, 'DELETE');
+/** Resolves when the 3 Pods, the 3 volume claims and the ControllerRevision of its StatefulSet are gone, too. */
+async function deleteWidget(plane: ControlPlane, namespace: string): Promise<void> {
+  await plane.call(`/apis/example.com/v1/namespaces/${namespace}/widgets/w`, 'DELETE');
   const paths = ['pods', 'persistentvolumeclaims'].map(
     (kind) => `/api/v1/namespaces/${namespace}/${kind}`,
   );
@@ -223,7 +229,40 @@ async function deleteStatefulSet(plane: ControlPlane, namespace: string): Promis
   await plane.until('the dependents are gone', areGone, 120_000);
 }
 
-t.test('undo brings back objects while the controllers run', withControllers, async (t) => {
+/** Resolves when the garbage collector has deleted an object whose owner has never existed. */
+async function collected(plane: ControlPlane): Promise<void> {
+  const path = '/api/v1/namespaces/default/configmaps';
+  const owner = { apiVersion: 'v1', kind: 'ConfigMap', name: 'absent', uid: 'absent' };
+  await plane.call(path, 'POST', { metadata: { name: 'orphan', ownerReferences: [owner] } });
+  await plane.until('the garbage collector runs', async () =>
+    (await plane.list(path)).every(({ metadata }) => metadata.name !== 'orphan'),
+  );
+}
+
+/** Relabels two Pods and deletes `db-1`, which makes the garbage collector look at their owners. Returns the objects that are gone. */
+async function lostByDisturbing(
+  plane: ControlPlane,
+  namespace: string,
+): Promise<readonly string[]> {
+  const before = await objectsIn(plane, namespace);
+  const path = `/api/v1/namespaces/${namespace}/pods`;
+  const names = (await plane.list(path)).map(({ metadata }) => metadata.name);
+  const [relabelled, deleted] = [names.find((name) => name.startsWith('web-')), 'db-1'];
+  await plane.call(`${path}/${relabelled}`, 'PATCH', { metadata: { labels: { app: 'debug' } } });
+  await plane.call(`${path}/${deleted}`, 'DELETE');
+  await plane.call(`${path}/db-2`, 'PATCH', { metadata: { labels: { app: 'debug' } } });
+  await plane.until('both are replaced, and db-2 has lost its owner', async () => {
+    const pods = await plane.list(path);
+    const orphans = pods.filter(({ metadata }) => !('ownerReferences' in metadata));
+    return pods.length === names.length + 1 && orphans.length === 2;
+  });
+  await collected(plane);
+  const left = await objectsIn(plane, namespace);
+  return before.filter((each) => !left.includes(each)).map((each) => each.replace(/ .*/, ''));
+}
+
+/** One server with an archive, and an API server that knows Widgets. */
+async function startPlane(t: Test) {
   const dir = testDir(t);
   useArchiveKey(dir);
   const lab = await planArchived(join(dir, 'archive'), {
@@ -231,12 +270,9 @@ t.test('undo brings back objects while the controllers run', withControllers, as
     isSecure: true,
     flags: ['--detection-ms=5000'],
   });
-  const [urls, tls, alone] = [urlsOf(lab), filesOf(lab, 'app'), { 'leader-elect': 'false' }];
-  const manager = {
-    ...alone,
-    'service-account-private-key-file': join(dir, 'accounts.key'),
-  };
-  const flags = { 'kube-controller-manager': manager, 'kube-scheduler': alone };
+  const [urls, tls] = [urlsOf(lab), filesOf(lab, 'app')];
+  const manager = { 'service-account-private-key-file': join(dir, 'accounts.key') };
+  const flags = { 'kube-controller-manager': manager };
   const plane = await ControlPlane.create({ dir, urls, tls, flags, pathOf: programPath });
   t.teardown(() => plane.stop().then(() => lab.stop()));
   await lab.launch();
@@ -245,7 +281,17 @@ t.test('undo brings back objects while the controllers run', withControllers, as
   await plane.until('widgets are served', () =>
     plane.list('/apis/example.com/v1/widgets').then(() => true),
   );
-  plane.startControllers();
+  return { lab, plane };
+}
+
+t.test('undo pauses the controllers, and what it brings back stays', withControllers, async (t) => {
+  const { lab, plane } = await startPlane(t);
+  let running = plane.startControllerManager();
+  /** Starts the manager again when it has exited, as a kubelet does. */
+  const restarted = async (): Promise<void> => {
+    await plane.until('the controller manager exits', async () => !running.isRunning);
+    running = plane.startControllerManager();
+  };
   const names = ['shop', 'shop-old', 'shop-2'];
   for (const name of names) await fill(plane, name);
   const [wanted, neighbour] = [await objectsIn(plane, 'shop'), await objectsIn(plane, 'shop-2')];
@@ -266,33 +312,34 @@ t.test('undo brings back objects while the controllers run', withControllers, as
   const manual = readFileSync(new URL('../../../docs/undo.md', import.meta.url), 'utf8');
   const command = /\$ keychaindb (undo --namespace shop)$/m.exec(manual)?.[1]?.split(' ') ?? [];
   const { ca, cert, key } = filesOf(lab, 'admin');
-  const reach = ['--endpoints', urls.join(), '--cacert', ca, '--cert', cert, '--key', key];
+  const reach = ['--endpoints', urlsOf(lab).join(), '--cacert', ca, '--cert', cert, '--key', key];
   const { stderr } = await runVerb(...command, ...reach, '--timeout=60s');
-  t.match(stderr, /reading the archive.*the deletion of shop began/s);
+  t.match(stderr, /reading the archive.*the deletion of shop began.*will pause for 15 s/s);
   await compact();
-  const applied = await runVerb(
-    ...(/To write this: .*? (undo .*)/.exec(stderr)?.[1]?.split(' ') ?? []),
-  );
+  const offered = /To write this: .*? (undo .*)/.exec(stderr)?.[1]?.split(' ') ?? [];
+  const [applied] = await Promise.all([runVerb(...offered), restarted()]);
   t.comment(applied.stderr);
-
-  // The namespace of these objects stays, so nothing keeps the controller from creating others.
-  const { revision: past } = await client.put('tick', '');
-  await deleteStatefulSet(plane, 'shop-2');
-  const inPlace = ['--namespace=shop-2', '--only-missing', `--to-revision=${past}`, '--apply'];
-  t.match((await runVerb('undo', ...inPlace, ...reach, '--timeout=60s')).stderr, /^8 restored$/m);
-
-  const end = performance.now() + 60_000;
-  const owner = { apiVersion: 'v1', kind: 'ConfigMap', name: 'absent', uid: 'absent' };
-  await plane.call(maps, 'POST', { metadata: { name: 'orphan', ownerReferences: [owner] } });
-  await plane.until('the garbage collector runs', async () =>
-    (await plane.list(maps)).every(({ metadata }) => metadata.name !== 'orphan'),
-  );
-  await plane.until('a minute has passed', async () => performance.now() > end, 120_000);
+  t.notMatch(applied.stderr, 'restart every');
+  await collected(plane);
   t.strictSame(await objectsIn(plane, 'shop'), wanted);
+  t.strictSame(await lostByDisturbing(plane, 'shop'), ['pods/db-1']);
+
+  // The namespace of these objects stays, so only the pause keeps the controller from creating empty claims.
+  const { revision: past } = await client.put('tick', '');
+  await deleteWidget(plane, 'shop-2');
+  const inPlace = ['--namespace=shop-2', '--only-missing', `--to-revision=${past}`, '--apply'];
+  const [second] = await Promise.all([
+    runVerb('undo', ...inPlace, ...reach, '--timeout=60s'),
+    restarted(),
+  ]);
+  t.match(second.stderr, /^10 restored$/m);
+  await collected(plane);
   t.equal(await phaseOfVolume(plane, 'shop'), 'Bound', 'a retained volume has its claim again');
   t.strictSame(await existing(), ['shop', 'shop-2']);
   t.strictSame(await objectsIn(plane, 'shop-2'), neighbour);
   t.strictSame(await objectsIn(plane, 'shop-old'), []);
+
+  t.strictSame(await lostByDisturbing(plane, 'shop-2'), ['pods/db-1']);
   // The archive is in the directory of this test, which is deleted before the teardown.
   await plane.stop();
   await loseAll(lab);

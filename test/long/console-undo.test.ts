@@ -133,15 +133,24 @@ async function undoesNamespace(t: Test, scene: Users): Promise<void> {
   await write(root, object('Pod'), '/registry/pods/shop/web', '/registry/pods/shop-old/web');
   await root.put('/registry/namespaces/shop', object('Namespace', { deletionTimestamp: 'now' }));
   await root.txn({ success: [{ deleteRange: { prefix: '/registry/' } }] });
+  const lease = '/registry/leases/kube-system/kube-controller-manager';
+  const spec = { holderIdentity: 'manager', leaseDurationSeconds: 4 };
+  const leading = await root.put(lease, JSON.stringify({ kind: 'Lease', spec }));
   await open('undo');
   await page.getByLabel('Namespace').fill('shop');
   await click('Preview');
   await see('The deletion of shop began in revision');
+  await see('controllers will pause for 4 s');
   await agrees(t, scene, '--namespace=shop');
   await fits(t, page, 'undo-namespace');
   await click('Restore 2 keys');
-  await see('Restored 2 of 2 keys');
-  t.same(await valuesOf(scene, '/registry/'), [object('Namespace'), object('Pod')]);
+  await see('Waiting 4 s for the controller manager to exit');
+  await see('Restored 2 of 2 keys. ');
+  const [released = '', ...restored] = await valuesOf(scene, '/registry/');
+  t.same(restored, [object('Namespace'), object('Pod')]);
+  t.equal(JSON.parse(released).spec.holderIdentity, '');
+  const taken = await root.get(lease, { revision: leading.revision + 1 });
+  t.match(Buffer.from(taken?.value ?? []).toString(), '"holderIdentity":"keychaindb-undo_');
 }
 
 async function restoresDots(t: Test, scene: Users): Promise<void> {

@@ -1,4 +1,5 @@
-import { pause, systemClock } from '../../base/clock.js';
+import { randomUUID } from 'node:crypto';
+import { systemClock } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
 import { exitCodes } from '../../base/exit-codes.js';
 import { counted, Progress } from '../../base/progress.js';
@@ -8,12 +9,14 @@ import { say } from '../../base/terminal-text.js';
 import type { KeychainClient } from '../../client/client.js';
 import type { Moment } from '../../copy/past/cluster.js';
 import { targetOf } from '../../copy/undo/cluster.js';
+import { Controllers } from '../../copy/undo/controllers.js';
 import { changesIn, type PreparedUndo, prepareUndo } from '../../copy/undo/prepare.js';
 import { StoredBatches } from '../../copy/undo/stored-batches.js';
 import {
   applyWaves,
   type Batch,
   type KeyEntry,
+  type Pacing,
   Plan,
   type State,
   type Step,
@@ -97,6 +100,9 @@ export const undo = clientCommand('undo', {
     try {
       const plan = await planOf(prepared, { isShown, stored: apply ? stored : undefined }, flags);
       if (plan.writes === 0) return exitCodes.ok;
+      const host = { target: targetOf(client), clock: systemClock, id: randomUUID(), notice: say };
+      const controllers = await Controllers.of(plan, host);
+      if (isShown && controllers.preview !== undefined) say(controllers.preview);
       const sameState = { ...flags, toRevision: past.revision, asOf: present.revision };
       const again = commandOf(named, { ...sameState, apply: true });
       if (!apply) {
@@ -104,22 +110,24 @@ export const undo = clientCommand('undo', {
         return exitCodes.ok;
       }
       if (asks) await askToContinue();
-      const { revision } = await sources.past.stateAt(keys, { revision: 0 });
-      const isStale = (asks || asOf !== undefined) && revision > present.revision;
-      if (isStale) {
-        const since = await changesIn(
-          { keys, after: present.revision, through: revision },
-          sources,
-        );
-        for await (const batch of stored)
-          await checked.add(await sparingDeletions(batch, async (key) => since.has(key)));
-      }
-      // Said before the first write, because an interrupt can come at any time.
-      const { onlyMissing: _, timeline: _timeline, by: _by, asOf: _asOf, ...sameKeys } = flags;
-      const back = commandOf(named, { ...sameKeys, toRevision: revision, apply: false });
-      say(`to revert this undo: ${back}`);
-      const waves = plan.waves(isStale ? checked : stored);
-      return await write(client, { waves, total: plan.writes, again }, flags);
+      return await controllers.whilePaused(async (pacing) => {
+        const { revision } = await sources.past.stateAt(keys, { revision: 0 });
+        const isStale = (asks || asOf !== undefined) && revision > present.revision;
+        if (isStale) {
+          const since = await changesIn(
+            { keys, after: present.revision, through: revision },
+            sources,
+          );
+          for await (const batch of stored)
+            await checked.add(await sparingDeletions(batch, async (key) => since.has(key)));
+        }
+        // Said before the first write, because an interrupt can come at any time.
+        const { onlyMissing: _, timeline: _timeline, by: _by, asOf: _asOf, ...sameKeys } = flags;
+        const back = commandOf(named, { ...sameKeys, toRevision: revision, apply: false });
+        say(`to revert this undo: ${back}`);
+        const waves = plan.waves(isStale ? checked : stored);
+        return write(client, { waves, pacing, total: plan.writes, again }, flags);
+      });
     } finally {
       await Promise.all([stored.close(), checked.close()]);
     }
@@ -156,7 +164,6 @@ async function planOf(
   for await (const batch of plan.batches(states, show)) await stored?.add(batch);
   const kept = await preview.end(isShown);
   say(`from revision ${stateText(present)} back to ${stateText(past)}: ${plan.summary}${kept}`);
-  if (plan.warning !== undefined) say(plan.warning);
   return plan;
 }
 
@@ -175,6 +182,7 @@ async function* counting(entries: State, progress: Progress): AsyncIterable<KeyE
 
 interface Writes {
   readonly waves: readonly Sequence<Batch>[];
+  readonly pacing: Pacing;
   readonly total: number;
   /** The command that repeats them. */
   readonly again: string;
@@ -182,7 +190,7 @@ interface Writes {
 
 async function write(
   client: KeychainClient,
-  { waves, total, again }: Writes,
+  { waves, pacing, total, again }: Writes,
   flags: Flags,
 ): Promise<number> {
   const progress = new Progress({ unit: 'keys restored', total });
@@ -190,7 +198,7 @@ async function write(
   await applyWaves(waves, {
     target: targetOf(client),
     batchesAtOnce,
-    pause: (milliseconds) => pause(systemClock, milliseconds),
+    pacing,
     written(batch, conflicts) {
       restored += batch.length - conflicts.length;
       kept += conflicts.length;

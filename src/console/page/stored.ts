@@ -413,5 +413,5 @@ export const undoTarget: Target = {
     const { results } = await ask<TxnJson>('/v1/txn', { method: 'POST', body: { success } });
     return results.map(({ txn }) => txn?.succeeded === true);
   },
-  read: async (key) => (await read(keyText(key), undefined, { at: undefined }))?.value,
+  read: (key) => read(keyText(key), undefined, { at: undefined }),
 };

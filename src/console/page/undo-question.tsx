@@ -49,7 +49,7 @@ function Choice({ keys, to, by: given, readable, close, action, apply }: ChoiceP
   );
   const details = (preview: Preview) => (
     <>
-      {preview.plan.warning && <Alert text={preview.plan.warning} />}
+      {preview.controllers && <Alert text={preview.controllers} />}
       {preview.notices.map((text) => (
         <p key={text}>
           <Message text={text} />
@@ -180,7 +180,8 @@ interface ResultProps extends Outcome {
   readonly action: Action;
 }
 
-function Result({ keys, preview: { plan, present }, restored, conflicts, action }: ResultProps) {
+function Result({ keys, preview, restored, conflicts, notice, action }: ResultProps) {
+  const { plan, present } = preview;
   const to = String(present.revision);
   const lines = conflicts
     .slice(0, linesMax)
@@ -201,6 +202,7 @@ function Result({ keys, preview: { plan, present }, restored, conflicts, action 
           </>
         )}
       </p>
+      {notice && !action.error && <Alert text={notice} />}
       <Lines lines={lines} />
       <ErrorNote error={action.error} />
     </div>

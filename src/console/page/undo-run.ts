@@ -1,5 +1,6 @@
 import { authorText } from '../../base/author-text.js';
 import { type LastChange, summaryOf } from '../../copy/undo/authors.js';
+import { Controllers, type Host } from '../../copy/undo/controllers.js';
 import { differenceOf } from '../../copy/undo/difference.js';
 import {
   changesIn,
@@ -27,7 +28,6 @@ import {
   type UndoOrder,
   undoCommand,
 } from '../model/undo-order.js';
-import { pause } from './asked.js';
 import { HttpPast } from './http-past.js';
 import { bytesText, numberText, timeText } from './numbers.js';
 import { rangesBelow, undoTarget } from './stored.js';
@@ -57,6 +57,8 @@ export interface Preview {
   /** Keys of the plan that were changed after the revision that follows the past state. */
   readonly changedAgain: number;
   readonly notices: readonly string[];
+  /** What the undo does to Kubernetes' controllers; undefined: nothing. */
+  readonly controllers: string | undefined;
   /** Undefined: it would be too long. */
   readonly command: string | undefined;
   readonly keys: KeySelection;
@@ -66,6 +68,8 @@ export interface Preview {
 export interface Outcome {
   readonly restored: number;
   readonly conflicts: readonly Step[];
+  /** What the undo waits for, or what the user must do after it. */
+  readonly notice: string | undefined;
 }
 
 export const linesMax = 200;
@@ -74,6 +78,21 @@ const namedMax = 20;
 const heldBytesMax = 128 << 20;
 const stepOverheadBytes = 400;
 
+const clock: Host['clock'] = {
+  monotonic: () => performance.now(),
+  wall: () => Date.now(),
+  after(milliseconds, then) {
+    const timer = setTimeout(then, milliseconds);
+    return () => clearTimeout(timer);
+  },
+};
+
+function controllersOf(plan: Plan, notice: Host['notice']): Promise<Controllers> {
+  // A page without TLS has no `crypto.randomUUID`.
+  const id = crypto.getRandomValues(new Uint32Array(2)).join('-');
+  return Controllers.of(plan, { target: undoTarget, clock, id, notice });
+}
+
 function sourcesOf(
   readable: readonly KeyRange[],
   signal: AbortSignal,
@@ -81,7 +100,7 @@ function sourcesOf(
 ): Sources {
   return {
     past: new HttpPast(readable, signal),
-    clock: { monotonic: () => performance.now() },
+    clock,
     notice: (text) => notices.add(text),
   };
 }
@@ -116,7 +135,8 @@ export async function previewUndo(
   const command = commandFor(by, prepared);
   const authors = namesOf(prepared.changes?.authors ?? []);
   const planned = await planOf(prepared, command);
-  return { ...planned, authors, by, notices: [...notices], command, keys };
+  const { preview: controllers } = await controllersOf(planned.plan, () => undefined);
+  return { ...planned, controllers, authors, by, notices: [...notices], command, keys };
 }
 
 async function selectionOf(
@@ -220,22 +240,25 @@ export async function applyUndo(
   readable: readonly KeyRange[],
   show: (outcome: Outcome) => void,
 ): Promise<void> {
-  const batches = await checked(
-    preview,
-    sourcesOf(readable, new AbortController().signal, new Set()),
-  );
+  const sources = sourcesOf(readable, new AbortController().signal, new Set());
   const conflicts: Step[] = [];
   let steps = 0;
-  show({ restored: 0, conflicts });
-  await applyWaves(preview.plan.waves(batches), {
-    target: undoTarget,
-    batchesAtOnce: 1,
-    pause,
-    written(batch, stayed) {
-      conflicts.push(...stayed);
-      steps += batch.length;
-      show({ restored: steps - conflicts.length, conflicts });
-    },
+  const report = (notice?: string): void =>
+    show({ restored: steps - conflicts.length, conflicts, notice });
+  const controllers = await controllersOf(preview.plan, report);
+  await controllers.whilePaused(async (pacing) => {
+    const batches = await checked(preview, sources);
+    report();
+    await applyWaves(preview.plan.waves(batches), {
+      target: undoTarget,
+      batchesAtOnce: 1,
+      pacing,
+      written(batch, stayed) {
+        conflicts.push(...stayed);
+        steps += batch.length;
+        report();
+      },
+    });
   });
 }
 

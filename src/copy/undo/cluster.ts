@@ -17,6 +17,6 @@ export function targetOf(client: KeychainClient): Target {
       const { results } = await client.txn({ success }, { timeoutMs });
       return results.map(({ txn }) => txn?.succeeded === true);
     },
-    read: async (key) => (await client.get(key, { timeoutMs }))?.value,
+    read: (key) => client.get(key, { timeoutMs }),
   };
 }

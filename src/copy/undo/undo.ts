@@ -9,20 +9,27 @@ import {
   type Sequence,
 } from '../../base/sequences.js';
 import { writeGuarded } from '../write-guarded.js';
+import { isLeaderLease } from './leader-lease.js';
 import { type Family, type Order, WriteOrder } from './write-order.js';
 
-export interface KeyEntry {
-  readonly key: Uint8Array;
+export interface Version {
   readonly value: Uint8Array;
   /** Of the newest write of the key. */
   readonly revision: number;
+}
+
+export interface KeyEntry extends Version {
+  readonly key: Uint8Array;
   readonly lease?: string | undefined;
 }
 
 /** The keys of one state, in ascending order. */
 export type State = Sequence<KeyEntry>;
 
-/** `skip`: the key differs, but its past version had a lease, or it is new and has one. Such a lock or session belongs to its holder. */
+/**
+ * `skip`: the key differs, but its past version had a lease, or it is new and has one, or it is the Lease of Kubernetes' controller
+ * manager. Such a lock or session belongs to its holder.
+ */
 export type Action = 'create' | 'change' | 'delete' | 'skip';
 
 /** A key that differs between the two states. */
@@ -59,7 +66,7 @@ function stepBetween(was: KeyEntry | undefined, is: KeyEntry | undefined): Step 
   const isEqual = isSameValue(was?.value, is?.value) && was?.lease === is?.lease;
   if (key === undefined || isEqual) return undefined;
   const write = is === undefined ? 'create' : was === undefined ? 'delete' : 'change';
-  const action = (was ?? is)?.lease === undefined ? write : 'skip';
+  const action = (was ?? is)?.lease === undefined && !isLeaderLease(key) ? write : 'skip';
   const losesLease = action === 'change' && is?.lease !== undefined;
   const expected = is?.revision ?? 0;
   return { action, key, value: was?.value, present: is?.value, losesLease, expected };
@@ -91,14 +98,18 @@ export class Plan {
     return `${count('create')} to create, ${count('change')} to change, ${count('delete')} to delete${skipped}`;
   }
 
-  /** What the user must do before the writes; undefined: nothing. */
-  get warning(): string | undefined {
+  /** As in `Order`. */
+  get ownerFolders(): readonly string[] {
+    return this.#order.finish().ownerFolders;
+  }
+
+  /** Why no order of the writes is safe while Kubernetes' controllers run; undefined: that of `waves` is. */
+  get hazard(): string | undefined {
     const { unordered, exposed } = this.#order.finish();
-    const stop = 'Stop every controller manager while you write them';
     if (unordered > 0)
-      return `the owners of ${unordered.toLocaleString('en')} objects of Kubernetes are unknown, because they are encrypted or stored as YAML or CBOR. ${stop}, or its garbage collector deletes those whose owners come later`;
+      return `the owners of ${unordered.toLocaleString('en')} objects are unreadable, so the garbage collector would delete those whose owners come later`;
     if (exposed === 0) return undefined;
-    return `${exposed.toLocaleString('en')} objects of Kubernetes return to a namespace that exists, and cannot be in one transaction with their owners. ${stop}, or the owners' controllers create new ones in their place, such as empty volume claims`;
+    return `${exposed.toLocaleString('en')} objects cannot be in one transaction with their owners, so controllers would create new ones in their place, such as empty volume claims`;
   }
 
   /** @param show is called with each step, and awaited */
@@ -183,7 +194,7 @@ export function sparingDeletions(
 export interface Target {
   /** In one transaction, runs each step whose key still has the expected revision. Resolves with a flag for each step. */
   write(batch: Batch): Promise<readonly boolean[]>;
-  read(key: Uint8Array): Promise<Uint8Array | undefined>;
+  read(key: Uint8Array): Promise<Version | undefined>;
 }
 
 /** Writes a batch. Resolves with the conflicts: the steps whose keys were changed since the preview, and stay as they are. */
@@ -192,21 +203,22 @@ export async function applyBatch(target: Target, batch: Batch): Promise<readonly
   const conflicts: Step[] = [];
   for (const step of batch.filter((_, at) => written[at] !== true)) {
     // An earlier attempt, or an interrupted run of the same undo, may have written the key.
-    if (!isSameValue(await target.read(step.key), step.value)) conflicts.push(step);
+    if (!isSameValue((await target.read(step.key))?.value, step.value)) conflicts.push(step);
   }
   return conflicts;
 }
 
-/**
- * Kubernetes' garbage collector remembers deleted owners, and learns of each kind by a watch of its own. It must hear that an owner with
- * an owner of its own is back before it hears of the dependents, or it deletes that owner again.
- */
-const wavePauseMs = 2_000;
+/** What Kubernetes' controllers demand of the writes: see `controllers.ts`. */
+export interface Pacing {
+  betweenWaves(): Promise<void>;
+  /** Throws if no more may be written. */
+  beforeBatch(): void;
+}
 
 export interface Writing {
   readonly target: Target;
   readonly batchesAtOnce: number;
-  pause(milliseconds: number): Promise<void>;
+  readonly pacing: Pacing;
   /** Is called after each batch. */
   written(batch: Batch, conflicts: readonly Step[]): void;
 }
@@ -214,12 +226,13 @@ export interface Writing {
 /** Writes the waves of a plan. */
 export async function applyWaves(
   waves: readonly Sequence<Batch>[],
-  { target, batchesAtOnce, pause, written }: Writing,
+  { target, batchesAtOnce, pacing, written }: Writing,
 ): Promise<void> {
   let hasWritten = false;
   for (const wave of waves) {
-    if (hasWritten) await pause(wavePauseMs);
+    if (hasWritten) await pacing.betweenWaves();
     await atOnce(wave, batchesAtOnce, async (batch) => {
+      pacing.beforeBatch();
       written(batch, await applyBatch(target, batch));
       hasWritten = true;
     });

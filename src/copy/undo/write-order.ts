@@ -3,13 +3,14 @@ import { identityOf, type ObjectIdentity } from '../../base/kubernetes-object.js
 import { fitsOneBatch } from '../../base/sequences.js';
 
 /*
- * The order in which an undo writes objects of Kubernetes, so that the controllers can keep running. The garbage collector deletes an
- * object whose owner is missing, so owners come first. The API server admits no new object to a namespace that is missing, so the Namespace
- * comes last: until then no controller can create a second ReplicaSet or Pod for one that is about to return. The owners of an encrypted
- * object are unknown, so it comes after the readable ones. All other keys are in the first wave.
+ * The order in which an undo writes objects of Kubernetes. It holds for the controllers that `controllers.ts` cannot pause, such as
+ * operators, and for all of them once an undo is interrupted. The garbage collector deletes an object whose owner is missing, so owners
+ * come first. The API server admits no new object to a namespace that is missing, so the Namespace comes last: until then no controller
+ * can create a second ReplicaSet or Pod for one that is about to return. The owners of an encrypted object are unknown, so it comes after
+ * the readable ones. All other keys are in the first wave.
  *
- * In a namespace that exists, a controller replaces the dependents that it misses: a StatefulSet gets new, empty volume claims. So a topmost
- * owner and its direct dependents are a family, which is written in one transaction. Deeper objects can't join it: see `wavePauseMs`.
+ * In a namespace that exists, an operator replaces the dependents that it misses. So a topmost owner and its direct dependents are a
+ * family, which is written in one transaction.
  */
 
 interface Write {
@@ -36,6 +37,11 @@ export interface Order {
   readonly unordered: number;
   /** Objects that come later than their owners to a namespace that exists. Pods don't count, since new ones do as well. */
   readonly exposed: number;
+  /**
+   * Where the objects return that may own others: their keys without the last two parts. Their dependents need not be in the plan,
+   * because a controller makes new ones.
+   */
+  readonly ownerFolders: readonly string[];
   placeOf(key: Uint8Array): Place;
 }
 
@@ -44,7 +50,7 @@ type Ranks = ReadonlyMap<string, number>;
 /** Levels of owners that are told apart. The bound also ends a circle of owners. */
 const depthMax = 16;
 const firstRank = { readable: 0, unreadable: 2 * depthMax, namespace: 4 * depthMax };
-/** These own nothing, as a rule, so their order among each other does not matter. */
+/** These own nothing, as a rule. */
 const ownsNothing = /\/(secrets|configmaps)\/[^/]+\/[^/]+$/;
 const pod = /\/pods\/[^/]+\/[^/]+$/;
 
@@ -75,7 +81,7 @@ export class WriteOrder {
     this.#bytes.set(text, bytes);
     if (identity.owners.length > 0) this.#owners.set(text, identity.owners);
     if (present !== undefined && Object(identityOf(present)).uid === identity.uid) return;
-    this.#byUid.set(identity.uid, text);
+    if (identity.uid !== '') this.#byUid.set(identity.uid, text);
     if (isNamespace && identity.kind === 'Namespace') this.#ranks.set(text, firstRank.namespace);
   }
 
@@ -106,12 +112,22 @@ export class WriteOrder {
       ranks: [...new Set([firstRank.readable, ...ranks.values()])].sort((a, b) => a - b),
       unordered: this.#unordered,
       exposed: [...this.#owners].filter(isExposed).length,
+      ownerFolders: this.#ownerFolders(),
       placeOf(key) {
         const text = keyText(key);
         const family = families.get(text);
         return { rank: rankOf(ranks, text), family, isOwner: family?.[0] === text };
       },
     };
+  }
+
+  #ownerFolders(): readonly string[] {
+    const returning = [...this.#byUid.values(), ...this.#ranks.keys()];
+    const owners = [
+      ...returning.filter((text) => !ownsNothing.test(text)),
+      ...[...this.#owners.keys()].flatMap((text) => this.#ownersOf(text)),
+    ];
+    return [...new Set(owners.flatMap((text) => /^(|\/.*)\/[^/]+\/[^/]+$/.exec(text)?.[1] ?? []))];
   }
 
   /** Each object is behind all its owners. */

@@ -35,7 +35,7 @@ function stateOf(keys: Keys): readonly KeyEntry[] {
 /** Takes at most three steps in a transaction. */
 function targetOn(keys: Keys): Target {
   return {
-    read: async (key) => keys.get(toMapKey(key))?.value,
+    read: async (key) => keys.get(toMapKey(key)),
     async write(batch) {
       if (batch.length > 3) throw new KeychainError('BAD_REQUEST', 'too many');
       return batch.map(({ key, value, expected }) => {

@@ -21,7 +21,7 @@ function stateOf(objects: Objects): readonly KeyEntry[] {
     .sort((a, b) => Buffer.compare(a.key, b.key));
 }
 
-/** The last parts of the written keys, with a bar for each pause. */
+/** The last parts of the written keys, with a bar between two waves. */
 async function undone(past: Objects, present: Objects = {}) {
   const plan = new Plan();
   const comparison = { past: stateOf(past), present: stateOf(present), onlyMissing: false };
@@ -31,14 +31,14 @@ async function undone(past: Objects, present: Objects = {}) {
   await applyWaves(plan.waves(batches), {
     target: { write: async (batch) => batch.map(() => true), read: async () => undefined },
     batchesAtOnce: 4,
-    pause: async () => void events.push('|'),
+    pacing: { betweenWaves: async () => void events.push('|'), beforeBatch: () => undefined },
     written(batch) {
       const names = batch.map(({ key }) => `${key}`.replace(/.*\//, ''));
       events.push(...names);
       transactions.push(names);
     },
   });
-  return { order: events.join(' '), transactions, warning: plan.warning };
+  return { order: events.join(' '), transactions, hazard: plan.hazard };
 }
 
 t.test('owners come first, then encrypted objects, and the Namespace last', async (t) => {
@@ -54,7 +54,7 @@ t.test('owners come first, then encrypted objects, and the Namespace last', asyn
   };
   t.hasStrict(await undone(past), {
     order: 'plain web set | pod | secret | of-secret | shop | of-namespace',
-    warning: undefined,
+    hazard: undefined,
   });
 });
 
@@ -94,9 +94,9 @@ t.test('an owner and its dependents are written in one transaction', async (t) =
     Object.fromEntries(between),
     ...Object.entries(sizes).map(([name, claims]) => family(name, claims)),
   );
-  const { order, transactions, warning } = await undone(past);
+  const { order, transactions, hazard } = await undone(past);
   t.notMatch(order, '|');
-  t.equal(warning, undefined);
+  t.equal(hazard, undefined);
   t.equal(transactions.flat().length, Object.keys(past).length);
   t.ok(transactions.every(({ length }) => length <= 128));
   for (const [name, claims] of Object.entries(sizes)) {
@@ -107,7 +107,7 @@ t.test('an owner and its dependents are written in one transaction', async (t) =
   }
 });
 
-t.test('dependents that must follow their owners in a later wave get a warning', async (t) => {
+t.test('dependents that must follow their owners in a later wave are a hazard', async (t) => {
   const large = JSON.stringify({ ...JSON.parse(object('db')), data: 'x'.repeat(1 << 20) });
   const ownerReferences = ['db', 'other'].map((uid) => ({ uid, name: uid }));
   const shared = JSON.stringify({ kind: 'X', metadata: { uid: 'db-0', ownerReferences } });
@@ -126,23 +126,23 @@ t.test('dependents that must follow their owners in a later wave get a warning',
     ],
   ];
   for (const [past, order, count] of examples) {
-    const warning = new RegExp(`^${count} objects .* Stop every controller manager`);
-    t.match(await undone(past), { order, warning });
+    const hazard = new RegExp(`^${count} objects cannot be in one transaction`);
+    t.match(await undone(past), { order, hazard });
   }
 });
 
-t.test("a Deployment's Pods follow its ReplicaSet, and need no warning", async (t) => {
+t.test("a Deployment's Pods follow its ReplicaSet, and are no hazard", async (t) => {
   const past = {
     'deployments/shop/web': object('web'),
     'pods/shop/pod': object('pod', 'set'),
     'replicasets/shop/set': object('set', 'web'),
   };
-  t.hasStrict(await undone(past), { order: 'web set | pod', warning: undefined });
+  t.hasStrict(await undone(past), { order: 'web set | pod', hazard: undefined });
 });
 
-t.test('encrypted objects that may own each other get a warning', async (t) => {
+t.test('encrypted objects that may own each other are a hazard', async (t) => {
   t.match(await undone({ 'namespaces/shop': encrypted, 'pods/shop/pod': encrypted }), {
     order: /^pod \| shop$/,
-    warning: /Stop every controller manager/,
+    hazard: /the owners of 1 objects are unreadable/,
   });
 });

@@ -107,17 +107,21 @@ export class ControlPlane {
 
   /** Starts the controller manager and the scheduler. Each exits if it cannot renew its lease. */
   startControllers(): readonly Program[] {
+    return [this.startControllerManager(), this.#run('kube-scheduler', this.#clientFlags)];
+  }
+
+  startControllerManager(): Program {
+    return this.#run('kube-controller-manager', {
+      ...this.#clientFlags,
+      'flex-volume-plugin-dir': this.#file('plugins'),
+      // Without a kubelet every node would become unreachable.
+      controllers: '*,-node-lifecycle-controller',
+    });
+  }
+
+  get #clientFlags(): Readonly<Record<string, string | number>> {
     const { kubeconfig } = this;
-    const flags = { kubeconfig, 'secure-port': 0, 'kube-api-qps': 500, 'kube-api-burst': 500 };
-    return [
-      this.#run('kube-controller-manager', {
-        ...flags,
-        'flex-volume-plugin-dir': this.#file('plugins'),
-        // Without a kubelet every node would become unreachable.
-        controllers: '*,-node-lifecycle-controller',
-      }),
-      this.#run('kube-scheduler', flags),
-    ];
+    return { kubeconfig, 'secure-port': 0, 'kube-api-qps': 500, 'kube-api-burst': 500 };
   }
 
   until(what: string, isSo: () => Promise<boolean>, timeoutMs?: number): Promise<void> {
