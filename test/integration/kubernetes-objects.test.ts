@@ -41,5 +41,10 @@ t.test('history and undo hide the values of a Secret until they are asked for', 
     t.match(hidden, '+ data.password: (hidden, changed)');
     t.notMatch(hidden, '-password');
     t.match(await run(...words, '--show-secrets'), 'data.password: first-password');
+    const [first = '', second = ''] = [0, 1].map((n) => stored('secrets', n).toString('base64'));
+    const json = await run(...words, '-o', 'json');
+    t.match(json, '"hidden":true');
+    t.notOk(json.includes(first) || json.includes(second));
+    t.match(await run(...words, '-o', 'json', '--show-secrets'), `"value":"${first}"`);
   }
 });

@@ -2,7 +2,7 @@ import { keyVersionJson } from '../../api/json/json.js';
 import { authorText } from '../../base/author-text.js';
 import { equalBytes } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
-import { kubernetesObject, treeOf } from '../../base/kubernetes-object.js';
+import { holdsSecret, kubernetesObject, treeOf } from '../../base/kubernetes-object.js';
 import { shown } from '../../base/output-text.js';
 import { columnsIn, escaped } from '../../base/terminal-text.js';
 import type { KeyVersion } from '../../client/client.js';
@@ -82,9 +82,7 @@ class VersionTable {
       await printPaced(this.#line(['REVISION', 'VERSION', 'TIME', 'BY', 'VALUE']));
     for (const [at, version] of versions.entries()) {
       await this.#printFields(version.deleted ? undefined : version.value);
-      await printPaced(
-        this.#isJson ? keyVersionJson(version) : this.#row(version, authors[at] ?? ''),
-      );
+      await printPaced(this.#isJson ? this.#json(version) : this.#row(version, authors[at] ?? ''));
       this.isEmpty = false;
     }
   }
@@ -103,6 +101,12 @@ class VersionTable {
         ? treeOf(kubernetesObject(value, showSecrets)?.lines ?? [])
         : differenceOf({ present: before, value }, { showSecrets, linesMax: differenceLinesMax });
     for (const line of lines) await printPaced(`    ${escaped(line)}`);
+  }
+
+  #json(version: KeyVersion): string {
+    const json = keyVersionJson(version);
+    if (this.#showSecrets || !holdsSecret(version.value)) return json;
+    return JSON.stringify({ ...JSON.parse(json), value: undefined, hidden: true });
   }
 
   #row({ revision, deleted, version, value, time }: KeyVersion, by: string): string {

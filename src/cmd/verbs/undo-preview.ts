@@ -1,5 +1,6 @@
 import { authorText } from '../../base/author-text.js';
 import { toBase64 } from '../../base/bytes.js';
+import { holdsSecret } from '../../base/kubernetes-object.js';
 import { textOrHex } from '../../base/output-text.js';
 import { counted } from '../../base/progress.js';
 import { escaped, say } from '../../base/terminal-text.js';
@@ -31,7 +32,10 @@ export class Preview {
     const last = this.#changes?.of(step);
     if (last !== undefined && action !== 'skip') this.#undone.push(last);
     if (this.#format.output === 'json') {
-      const values = { value: value && toBase64(value), present: present && toBase64(present) };
+      const isHidden = !this.#format.showSecrets && [value, present].some(holdsSecret);
+      const values = isHidden
+        ? { hidden: true }
+        : { value: value && toBase64(value), present: present && toBase64(present) };
       return printPaced(
         JSON.stringify({ action, key: toBase64(key), ...values, ...fieldsOf(last) }),
       );
