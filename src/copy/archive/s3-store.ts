@@ -87,7 +87,12 @@ export class S3Store implements ObjectStore {
       for (const { Key = '', Size, ETag, StorageClass } of page.Contents ?? [])
         found.set(Key.slice(length), `${Size} ${ETag} ${StorageClass}`);
       for (const { Prefix = '' } of page.CommonPrefixes ?? []) found.set(Prefix.slice(length), '');
-      token = page.IsTruncated ? page.NextContinuationToken : undefined;
+      const next = page.NextContinuationToken;
+      if (page.IsTruncated && (!next || next === token)) {
+        const message = `the bucket ${this.#bucket} has cut a listing after ${found.size} names, and gives no token for the rest: use a store that supports ListObjectsV2`;
+        throw new KeychainError('BAD_REQUEST', message);
+      }
+      token = page.IsTruncated ? next : undefined;
       progress();
     } while (token !== undefined);
     found.delete('');

@@ -116,6 +116,18 @@ t.test('an error of a bucket names cause and remedy, and no credential', async (
   }
 });
 
+t.test('a listing that is cut without a new token fails', async (t) => {
+  for (const token of ['', '<NextContinuationToken>same</NextContinuationToken>']) {
+    await serve(t, (_, response) => {
+      const names = '<Contents><Key>a/path/v1/a</Key></Contents>';
+      response.end(
+        `<ListBucketResult><IsTruncated>true</IsTruncated>${token}${names}</ListBucketResult>`,
+      );
+    });
+    await t.rejects((await openBucket()).list('v1/'), /cut a listing after 1 names.*ListObjectsV2/);
+  }
+});
+
 t.test('data that a store refuses to read is damage, but a refused marker is not', async (t) => {
   await serve(t, (_, response) => {
     response.writeHead(403).end('<Error><Code>InvalidObjectState</Code></Error>');
