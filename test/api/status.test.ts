@@ -418,7 +418,7 @@ t.test('a tie is one problem, with a command for each copy', async (t) => {
   t.match(chosen.problems, [{ kind: 'state-differs', id: 'b', passing: true }]);
 });
 
-t.test('the archive is a problem after a minute of lag, or if the tail has none', async (t) => {
+t.test('the archive is a problem after a minute of lag, or if a member has none', async (t) => {
   const archiving = (id: string, lagMs?: number): NodeStatus => {
     const shipping = lagMs && { timeline: 'ab-1', revision: 9, lagMs, gaps: 0, error: 'refused' };
     const archive = { url: '/archive', shipping: shipping || undefined };
@@ -427,7 +427,11 @@ t.test('the archive is a problem after a minute of lag, or if the tail has none'
   const withTail = (tail: NodeStatus) => reportOf(['a', 'b'].map(serving), [archiving('a'), tail]);
   t.equal(reportOf([serving('a')], [node('a')]).archive, null);
   t.same(problemsOf(withTail(archiving('b', 60_000))), []);
-  t.same(problemsOf(withTail(node('b'))), ['archive-behind b']);
+  const byHead = reportOf(['a', 'b'].map(serving), [archiving('a', 1), node('b')]);
+  t.same(problemsOf(byHead), ['archive-unreadable b']);
+  t.match(byHead.archive, { shipper: 'a', revision: '9' });
+  const byNobody = reportOf([serving('a'), spare('s')], [node('a'), archiving('s')]);
+  t.match(byNobody.problems.at(-1), { kind: 'archive-behind', message: /^nothing is archived/ });
   const behind = withTail(archiving('b', 61_000));
   t.match(behind, { healthy: true, problems: [{ kind: 'archive-behind', command: 'refused' }] });
   t.match(statusScreen(behind), /through revision 9, the last 61.0 s would be lost/);

@@ -22,17 +22,28 @@ export interface ArchiveReport {
 
 const lagMsMax = 60_000;
 
+function placed({ participants }: Situation): Situation['participants'] {
+  return participants.filter(({ member }) => holdsPlace(member));
+}
+
+function lacksArchive({ heard }: Situation['participants'][number]): boolean {
+  return heard !== undefined && heard.vitals?.archive === undefined;
+}
+
 /** Null if no node has an archive. */
-export function archiveReport({ participants }: Situation): ArchiveReport | null {
-  const tail = participants.findLast(({ member }) => holdsPlace(member));
-  const [archive] = [tail, ...participants].flatMap((each) => each?.heard?.vitals?.archive ?? []);
+export function archiveReport(situation: Situation): ArchiveReport | null {
+  const { participants } = situation;
+  const shipper = placed(situation).findLast((each) => !lacksArchive(each));
+  const [archive] = [shipper, ...participants].flatMap(
+    (each) => each?.heard?.vitals?.archive ?? [],
+  );
   if (archive === undefined) return null;
-  // The last report of a dead tail says nothing of the commits after it.
-  const shipping = tail?.isDown ? undefined : tail?.heard?.vitals?.archive?.shipping;
+  // The last report of a dead shipper says nothing of the commits after it.
+  const shipping = shipper?.isDown ? undefined : shipper?.heard?.vitals?.archive?.shipping;
   const timeText = (ms = Number.NaN): string | null => new Date(ms).toJSON();
   return {
     url: archive.url,
-    shipper: (shipping && tail?.member.id) ?? '',
+    shipper: (shipping && shipper?.member.id) ?? '',
     timeline: shipping?.timeline ?? '',
     revision: shipping?.revision?.toString() ?? null,
     newestAt: timeText(shipping?.newestAt),
@@ -47,7 +58,7 @@ export function archiveProblems(situation: Situation): readonly Problem[] {
   const ofNodes = situation.participants.flatMap(({ member, heard }) =>
     member.state === MemberState.OFFLINE ? [] : problemsAt(member.id, heard?.vitals?.archive),
   );
-  return [...lagProblems(situation), ...ofNodes];
+  return [...shippingProblems(situation), ...ofNodes];
 }
 
 function problemsAt(id: string, vitals: ArchiveVitals | undefined): readonly Problem[] {
@@ -74,15 +85,31 @@ function problemsAt(id: string, vitals: ArchiveVitals | undefined): readonly Pro
   return problems;
 }
 
-function lagProblems(situation: Situation): readonly Problem[] {
+function shippingProblems(situation: Situation): readonly Problem[] {
   const report = archiveReport(situation);
-  const tail = situation.participants.findLast(({ member }) => holdsPlace(member));
-  if (report === null || tail?.heard === undefined) return [];
-  const { id } = tail.member;
-  if (tail.heard.vitals?.archive === undefined) {
-    const message = `nothing is archived: the tail ${id} runs without --archive`;
-    return [persistent('archive-behind', id, message, [step('start all servers with --archive')])];
-  }
+  if (report === null) return [];
+  const without = placed(situation)
+    .filter(lacksArchive)
+    .map(({ member }) => member.id);
+  const remedy = [step('start all servers with --archive')];
+  const tail = without.at(-1);
+  if (tail !== undefined && without.length === placed(situation).length)
+    return [
+      persistent(
+        'archive-behind',
+        tail,
+        'nothing is archived: no serving member has --archive',
+        remedy,
+      ),
+    ];
+  const unset = without.map((id) =>
+    persistent('archive-unreadable', id, `${id} runs without --archive`, remedy),
+  );
+  return [...lagProblems(report), ...unset];
+}
+
+function lagProblems(report: ArchiveReport): readonly Problem[] {
+  const id = report.shipper;
   if (report.lagMs === null || report.lagMs <= lagMsMax) return [];
   const what = report.revision === null ? 'was not read back in' : 'lacks the writes of';
   const message = `the archive ${what} the last ${Math.round(report.lagMs / 1_000)} s`;

@@ -13,7 +13,7 @@ export function recordUse(use: ArchiveUse): WriteOp {
   return put(archiveUseKey, ArchiveUse.encode(use).finish());
 }
 
-/** R37: where the cluster has archived, as the store of one node remembers it. Members learn it from the tail. */
+/** R37: where the cluster has archived, as the store of one node remembers it. Members learn it from the shipper. */
 export class ArchiveMemory {
   readonly #state: NodeState;
   readonly #store: Store;
@@ -32,7 +32,7 @@ export class ArchiveMemory {
     return this.#bytes.length > 0 ? ArchiveUse.decode(this.#bytes) : undefined;
   }
 
-  /** A new member may be the tail before it has asked the former one. */
+  /** A new member may be the shipper before it has asked the former one. */
   async recall(): Promise<ArchiveUse | undefined> {
     return (await this.own()) ?? this.#askMembers();
   }

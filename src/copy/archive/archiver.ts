@@ -19,8 +19,9 @@ import type { Metrics, MetricTable } from '../../telemetry/metrics.js';
 import { ArchiveMemory } from './archive-memory.js';
 import { HeldHistory } from './held-history.js';
 import { timelineOf } from './layout.js';
+import { Roster } from './roster.js';
 import { Shipper } from './shipper.js';
-import { isTail, type ShippingParts } from './shipping.js';
+import { mayShip, type ShippingParts } from './shipping.js';
 import { Standby } from './standby.js';
 import { Timeline } from './timeline.js';
 
@@ -71,7 +72,7 @@ const archiveMetrics: MetricTable<ArchiveVitals & { readonly errors: number }> =
   archive_errors_total: ['Failed attempts to archive.', (a) => a.errors],
 };
 
-/** Runs a shipper whenever its node is the tail (R37). It outlasts the node's incarnations. */
+/** Runs a shipper whenever it is its node's turn (R37). It outlasts the node's incarnations. */
 export class Archiver {
   readonly #config: ArchiveConfig | undefined;
   readonly #host: ArchiverHost;
@@ -117,6 +118,11 @@ export class Archiver {
     }),
   ];
 
+  /** Where the cluster has archived, as the store of this node remembers it. */
+  async use(): Promise<ArchiveUse | undefined> {
+    return this.#following?.parts.memory.own();
+  }
+
   /** Follows one incarnation until `release`. */
   follow(node: ShippingParts['node'], store: Store): void {
     if (this.#config === undefined) return;
@@ -128,12 +134,13 @@ export class Archiver {
     const memory = new ArchiveMemory(node.state, store, () =>
       this.#useAt(node.state.seen, node.state.self.id),
     );
-    const parts = { ...this.#config, node, log: store.log, memory, clock, random, failed };
+    const roster = new Roster(node.state);
+    const parts = { ...this.#config, node, log: store.log, memory, roster, clock, random, failed };
     const standby = new Standby(parts, this.#ask);
     const held = new HeldHistory(node);
     this.#following = { parts, standby, held, cancel: every(clock, tickMs, () => this.#tick()) };
     node.versions.holds.ofArchive = () => {
-      const needed = this.#neededRevision(node, standby);
+      const needed = this.#neededRevision(parts, standby);
       // Entries that change no key share the revision of the one before.
       return held.mayHold(needed) ? needed - 1 : Infinity;
     };
@@ -143,7 +150,7 @@ export class Archiver {
   async release({ flushes }: { readonly flushes: boolean }): Promise<void> {
     if (flushes) {
       this.#tick();
-      // The flush rejects if another node becomes the tail, which then ships the rest.
+      // The flush rejects if another node takes over, which then ships the rest.
       await this.#shipper?.flush(flushMs).catch(() => undefined);
       if (this.#shipper?.status.lagMs)
         this.#host.telemetry.log.warn('this node stops before its last commits are archived');
@@ -160,9 +167,9 @@ export class Archiver {
     const { parts, standby, held } = this.#following;
     held.tick();
     const { state } = parts.node;
-    // A tail that has left the chain ships its last commits: the others may be stopping, too.
-    if (!state.authority && !state.removed) this.#stopShipper();
-    if (isTail(parts) && state.active !== undefined && this.#shipper === undefined) {
+    // A shipper that has left the chain ships its last commits: the others may be stopping, too.
+    if (!parts.roster.isOwnTurn && !state.removed) this.#stopShipper();
+    if (mayShip(parts) && state.active !== undefined && this.#shipper === undefined) {
       const timeline = timelineOf(state.active);
       this.#host.telemetry.log.info({ timeline }, `archives to ${parts.archive.url}`);
       this.#shipper = new Shipper(parts, timeline);
@@ -173,17 +180,16 @@ export class Archiver {
   }
 
   /** The archive needs the states from this revision on. */
-  #neededRevision({ state }: ShippingParts['node'], { progress }: Standby): number {
+  #neededRevision({ node: { state }, roster }: ShippingParts, { progress }: Standby): number {
     const shipper = this.#shipper;
-    const isUnheard = progress?.hasArchive === false;
-    if (shipper === undefined && isUnheard) return Infinity;
+    if (shipper === undefined && roster.isVacant) return Infinity;
     const { index = -1, revision = 0 } = (shipper ?? progress)?.archived ?? {};
     const ofLog = index < state.ledger.watermark.index ? revision : Infinity;
     return Math.min(ofLog, shipper?.snapshotRevision ?? Infinity);
   }
 
   async #progress(): Promise<ArchiveProgressResponse> {
-    const use = await this.#following?.parts.memory.own();
+    const use = await this.use();
     const { archived, newestObject = '' } = this.#shipper ?? {};
     return {
       hasArchive: this.#config !== undefined,
@@ -219,9 +225,13 @@ export class Archiver {
     if (this.#config === undefined)
       throw new KeychainError(
         'BAD_REQUEST',
-        'the tail has no archive: start all servers with --archive',
+        'no serving member has an archive: start all servers with --archive',
+        { archive: 'none' },
       );
-    throw new KeychainError('NOT_SERVING', 'the tail is changing: try again');
+    throw new KeychainError(
+      'NOT_SERVING',
+      'the server that writes the archive is changing: try again',
+    );
   }
 
   #othersOf({ archive, name, marker }: Timeline): Promise<TimelineSummary[]> {

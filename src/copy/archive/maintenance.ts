@@ -18,7 +18,7 @@ import {
 import type { Loops } from './loops.js';
 import { ReadBack } from './read-back.js';
 import { Retention } from './retention.js';
-import { isTail, linkAt, logTimeOf, type ShippingParts } from './shipping.js';
+import { linkAt, logTimeOf, mayShip, type ShippingParts } from './shipping.js';
 import { committedParts, piecesFrom } from './snapshots.js';
 import type { Timeline } from './timeline.js';
 
@@ -105,7 +105,7 @@ export class Maintenance {
   async takeSnapshot(givesUp: () => boolean): Promise<Snapshot | undefined> {
     if (this.#isSuspect()) {
       const message =
-        "the tail's store is damaged or differs from another: resolve what `status` shows first";
+        'the store of the server that writes the archive is damaged or differs from another: resolve what `status` shows first';
       throw new KeychainError('NOT_SERVING', message);
     }
     const request = ++this.#requests;
@@ -164,8 +164,8 @@ export class Maintenance {
       );
     }
     const promised = this.promisedFrom?.index ?? Infinity;
-    // A former tail would take the snapshot that its successor is writing for an abandoned one.
-    const mayDelete = (): boolean => isTail(this.#parts) && !loops.signal.aborted && goesOn();
+    // A former shipper would take the snapshot that its successor is writing for an abandoned one.
+    const mayDelete = (): boolean => mayShip(this.#parts) && !loops.signal.aborted && goesOn();
     await loops.attempt('retention', () => this.#retention.expire(old, promised, mayDelete));
     if (goesOn()) this.#due.retention = loops.now + limits.retentionMs;
   }

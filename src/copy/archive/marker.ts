@@ -1,7 +1,7 @@
 import { noBytes } from '../../base/bytes.js';
 import { leaveDamage } from '../../base/errors.js';
 import { encoded } from '../../base/message-writer.js';
-import { TimelineMarker } from '../../gen/keychaindb/v1/archive.js';
+import { type ArchiveUse, TimelineMarker } from '../../gen/keychaindb/v1/archive.js';
 import { type Archive, markerMissing } from './archive.js';
 import type { ArchiveMemory } from './archive-memory.js';
 import { markerOf, newestName, rootFolder } from './layout.js';
@@ -22,6 +22,11 @@ type Facts = Partial<
     'clockOffsetMs' | 'index' | 'completeAt' | 'keepMs' | 'keptFrom' | 'promisedFrom'
   >
 >;
+
+/** True: the archive was emptied, or its mount is missing. */
+export async function hasNoTraceOf(archive: Archive, { timeline }: ArchiveUse): Promise<boolean> {
+  return (await archive.list(`${rootFolder}${timeline}/`)).length === 0;
+}
 
 export class MarkerWriter {
   /** An operator has said that the archive was emptied on purpose. */
@@ -52,9 +57,7 @@ export class MarkerWriter {
     const archive = this.#unguarded;
     const stored = await new Timeline(archive, this.#timeline.name).readMarker();
     const use = stored || this.mayInit ? undefined : await this.#memory.recall();
-    this.isMissing =
-      use?.url === archive.url &&
-      (await archive.list(`${rootFolder}${use.timeline}/`)).length === 0;
+    this.isMissing = use?.url === archive.url && (await hasNoTraceOf(archive, use));
     if (this.isMissing) throw markerMissing(archive.url);
     if (stored !== undefined && this.#timeline.marker === undefined) {
       for (const name of stored.damaged) this.#timeline.unreadable.set(name, undefined);

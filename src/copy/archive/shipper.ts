@@ -24,13 +24,13 @@ import { Maintenance } from './maintenance.js';
 import { MarkerWriter } from './marker.js';
 import { plain } from './object-format.js';
 import { lastEntryOf, readSegment } from './segments.js';
-import { isTail, linkAt, logTimeOf, type ShippingParts } from './shipping.js';
+import { commitBoundOf, linkAt, logTimeOf, mayShip, type ShippingParts } from './shipping.js';
 import { readSnapshotLink } from './snapshots.js';
 import { Timeline } from './timeline.js';
 
 /*
- * R37: copies the committed log and snapshots of one tail to the archive. It takes no lock. Committed blocks are equal at all
- * nodes, so a former tail that still ships only writes entries twice.
+ * R37: copies the committed log and snapshots of one member to the archive. It takes no lock. Committed blocks are equal at all
+ * nodes, so a former shipper that still ships only writes entries twice.
  *
  * Three loops run: for the log, for the marker, and for the maintenance. The chain waits for none of them.
  */
@@ -155,7 +155,7 @@ export class Shipper {
     const why = this.status.error || 'raise --wait, or watch `archive status`';
     throw new KeychainError(
       'OUTCOME_UNKNOWN',
-      `no new snapshot was read back yet, and the tail goes on: ${why}`,
+      `no new snapshot was read back yet, and the server goes on: ${why}`,
     );
   }
 
@@ -190,7 +190,7 @@ export class Shipper {
       this.#isPauseUnconfirmed() ||
       this.#maintenance.promisedFrom?.index !== this.timeline.marker?.promisedFrom?.index ||
       this.#maintenance.keptIndex > (this.timeline.marker?.keptFrom ?? 0);
-    await this.#loops.until(() => isTail(this.#options) && (this.#now >= due || isOutdated()));
+    await this.#loops.until(() => mayShip(this.#options) && (this.#now >= due || isOutdated()));
     if ((await this.#marker.hasNews()) || isOutdated()) await this.#writeMarker();
   }
 
@@ -209,7 +209,7 @@ export class Shipper {
       clockOffsetMs: node.state.ledger.clockOffsetMs ?? 0,
       keepMs: limits.keepMs,
       ...(index >= 0 && { index }),
-      ...(index >= this.#committed && { completeAt: logTimeOf(this.#options) }),
+      ...(index >= commitBoundOf(this.#options) && { completeAt: logTimeOf(this.#options) }),
       keptFrom: keptIndex,
       promisedFrom,
     });
@@ -231,7 +231,7 @@ export class Shipper {
     try {
       await this.#shipSegment(position);
     } catch (error) {
-      // If the log is damaged, the next tail has the block (R18). A lone member has no successor.
+      // If the log is damaged, the next shipper has the block (R18). A lone member has no successor.
       const isLost = isDamage(error) && this.#options.node.state.active?.members.length === 1;
       if (!(error instanceof BlocksDropped || isLost)) throw error;
       this.#loops.report(error);
@@ -259,6 +259,10 @@ export class Shipper {
       };
     this.#maintenance.initial = undefined;
     if (end === undefined) return this.#atWatermark();
+    // A member before the tail may not have heard yet of the commits that the former shipper has archived.
+    await this.#loops.until(
+      () => this.#committed >= Math.min(end.index, commitBoundOf(this.#options)),
+    );
     const isAhead = end.index > this.#committed;
     const isKnown = !isAhead && holds(this.#options.node.state.ledger.epochRanges, end);
     if (isKnown && sameLink(end, await linkAt(this.#options.log, end))) return end;

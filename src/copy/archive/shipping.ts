@@ -8,6 +8,7 @@ import type { EventLog } from '../../log/event-log.js';
 import type { Archive } from './archive.js';
 import type { ArchiveMemory } from './archive-memory.js';
 import { type Link, linkOf } from './layout.js';
+import type { Roster } from './roster.js';
 import { lastEntryOf } from './segments.js';
 
 /* What the parts of a node that archives have in common. */
@@ -48,15 +49,21 @@ export interface ShippingParts {
   readonly node: Pick<NodeHandle, 'state' | 'versions'>;
   readonly log: EventLog;
   readonly memory: ArchiveMemory;
+  readonly roster: Roster;
   readonly clock: Clock;
   readonly random: Random;
   /** Called for each failure and each gap. */
   readonly failed: (message: string) => void;
 }
 
-/** Invariant 4: such a node knows every commit, so no archive of this cluster is ahead of it. */
-export function isTail({ node: { state }, clock }: ShippingParts): boolean {
-  return state.authority && hasReadLease(state, clock.monotonic());
+/** Invariant 4: the log of such a node has every commit, so no archive of this cluster is ahead of it. */
+export function mayShip({ node: { state }, clock, roster }: ShippingParts): boolean {
+  return roster.isOwnTurn && hasReadLease(state, clock.monotonic());
+}
+
+/** No later entry is committed. Only the tail knows which of its entries are. */
+export function commitBoundOf({ node: { state } }: ShippingParts): number {
+  return (state.authority ? state.ledger.watermark : state.ledger.last).index;
 }
 
 /** The log time at the node's last tick (R40). */

@@ -5,6 +5,8 @@ import { bytesLeft } from '../../../src/chain/protocol/writes/space.js';
 import { newestName, parseSegment } from '../../../src/copy/archive/layout.js';
 import { committedParts, readSnapshotParts } from '../../../src/copy/archive/snapshots.js';
 import { txnRequestOf } from '../../../src/model/operations/transaction.js';
+import { archiveVitalsIn } from '../../../tools/lab/sim/archive.js';
+import type { Place } from '../../../tools/lab/sim/machine.js';
 import { ArchivedCluster } from './archived-cluster.js';
 
 t.test('the log goes out once a second, and an idle cluster only polls one object', async (t) => {
@@ -31,6 +33,34 @@ t.test('the job moves with the tail, without a gap or a new snapshot', async (t)
   it.archive.heal();
   await it.ship('c');
   t.strictSame(Object.keys((await it.archive.restore()).keys), ['a', 'b', 'c']);
+  t.strictSame(it.names('/end-'), snapshots);
+});
+
+t.test('the last member that has an archive ships, and hands the job back', async (t) => {
+  const it = await ArchivedCluster.start({ nodes: 3 });
+  const { archive, cluster } = it;
+  const [head, ...others] = cluster.of('node');
+  assert(head !== undefined);
+  const shippers = () =>
+    cluster.of('node').filter(({ id }) => archiveVitalsIn(cluster, id)?.shipping);
+  const rejoin = async (place: Place, hasArchive: boolean): Promise<void> => {
+    archive.isConfigured = () => hasArchive;
+    cluster.crash(place, false);
+    cluster.start(place);
+    await it.until(() => place.node?.state.authority);
+  };
+  const snapshots = it.names('/end-');
+  for (const place of others) {
+    await rejoin(place, false);
+    await it.ship(`without ${place.id}`);
+  }
+  await it.until(() => shippers().length === 1 && shippers()[0] === head);
+  await it.compact();
+  const tail = it.tail;
+  await rejoin(tail, true);
+  await it.ship('with');
+  await it.until(() => shippers().length === 1 && shippers()[0] === tail);
+  t.equal((await archive.restore()).count, 3);
   t.strictSame(it.names('/end-'), snapshots);
 });
 

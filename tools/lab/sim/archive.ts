@@ -62,6 +62,8 @@ export class SimArchive {
   /** What a process finds in place of the archive while its mount is missing. */
   readonly beneathMount: Objects = new Map();
   isMounted: (process: string) => boolean = () => true;
+  /** False: a process that starts has no --archive. */
+  isConfigured: (process: string) => boolean = () => true;
   /** A read of such an object fails, as on a bad sector. */
   isRefused: (name: string) => boolean = () => false;
   /** Simulated time at which an object was last lost or damaged. */
@@ -178,7 +180,8 @@ export class SimArchive {
   }
 
   /** A call that a process has sent takes effect even if the process dies. */
-  configOf(process: SimProcess, world: World): ArchiveConfig {
+  configOf(process: SimProcess, world: World): ArchiveConfig | undefined {
+    if (!this.isConfigured(process.name)) return undefined;
     const { schedule, coverage, ghost } = world;
     const random = this.#random;
     const perform: Perform = (method, name, effect) =>

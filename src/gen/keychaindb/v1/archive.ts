@@ -890,7 +890,7 @@ export const ArchiveProgressResponse: MessageFns<ArchiveProgressResponse> = {
   },
 };
 
-/** The tail answers these calls, and proxies relay them. */
+/** The member that writes the archive answers these calls, and proxies relay them. */
 export type ArchiveService = typeof ArchiveService;
 export const ArchiveService = {
   /** Answers when the snapshot is written and read back. */
