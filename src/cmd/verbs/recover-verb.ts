@@ -142,6 +142,33 @@ interface Planned {
   readonly endpoint: string;
 }
 
+interface Answers {
+  readonly plans: readonly Planned[];
+  readonly failures: readonly KeychainError[];
+}
+
+/** The first refusal, or else an error that `#retried` tries again. */
+function noPlan({ failures }: Answers): KeychainError {
+  const why = failures.map(({ message }) => message).join('; ');
+  const refusal = failures.find((error) => !isUnanswered(error));
+  return refusal ?? new KeychainError('NOT_SERVING', `start a server that has data: ${why}`);
+}
+
+/** @param failures of all addresses that may be those of the kept server */
+function withoutKept(kept: string, failures: readonly KeychainError[]): KeychainError {
+  const refusal = failures.find((error) => !isUnanswered(error));
+  if (refusal !== undefined)
+    return new KeychainError(
+      refusal.reason,
+      `${kept} has the best copy, and --endpoints must reach it. A server refuses: ${refusal.message}`,
+    );
+  const why = [...new Set(failures.map(({ message }) => `; ${message}`))].join('');
+  return new KeychainError(
+    'BAD_REQUEST',
+    `${kept} has the best copy, and has not answered: --endpoints must reach it${why}`,
+  );
+}
+
 /** The connections of the command. */
 class Survivors {
   readonly #flags: RecoverFlags;
@@ -165,8 +192,10 @@ class Survivors {
   plan(): Promise<Planned> {
     const isKept = ({ plan }: Planned): boolean => plan.planner === plan.kept;
     return this.#retried('asking the servers', async () => {
-      const plans = await this.#plansAt(this.#flags.endpoints);
-      const [{ plan }] = plans;
+      const named = await this.#plansAt(this.#flags.endpoints);
+      const { plans } = named;
+      const plan = plans[0]?.plan;
+      if (plan === undefined) throw noPlan(named);
       if (
         plans.some(
           (other) =>
@@ -180,13 +209,10 @@ class Survivors {
       const advertised = (plan.copy?.clientUrls ?? []).map((url) =>
         url.replace(/^\w+:\/\/|\/$/g, ''),
       );
-      const found =
-        plans.find(isKept) ?? (await this.#plansAt(advertised).catch(() => [])).find(isKept);
+      const further = plans.some(isKept) ? named : await this.#plansAt(advertised);
+      const found = further.plans.find(isKept);
       if (found !== undefined && equalBytes(found.plan.clusterId, plan.clusterId)) return found;
-      throw new KeychainError(
-        'BAD_REQUEST',
-        `${plan.kept} has the best copy: name it in --endpoints`,
-      );
+      throw withoutKept(plan.kept, [...further.failures, ...named.failures]);
     });
   }
 
@@ -220,9 +246,9 @@ class Survivors {
     for (const client of this.#clients.values()) client.close();
   }
 
-  /** One refusal is enough: that server may reach a quorum that the others are cut off from. */
-  async #plansAt(endpoints: readonly string[]): Promise<readonly [Planned, ...Planned[]]> {
-    const errors: KeychainError[] = [];
+  /** One refusal of the recovery is enough: that server may reach a quorum that the others are cut off from, or a later archive. */
+  async #plansAt(endpoints: readonly string[]): Promise<Answers> {
+    const failures: KeychainError[] = [];
     const asking = endpoints.map(async (endpoint) => {
       try {
         // A login would go on trying a lost server until its deadline.
@@ -238,16 +264,13 @@ class Survivors {
         return [{ endpoint, plan: await this.#call(endpoint, undefined) }];
       } catch (thrown) {
         const error = KeychainError.from(thrown);
-        if (['BAD_REQUEST', 'CHANGE_PENDING'].includes(error.reason)) throw error;
-        errors.push(error);
+        if (['BAD_REQUEST', 'CHANGE_PENDING', 'CONDITION_FAILED'].includes(error.reason))
+          throw error;
+        failures.push(error);
         return [];
       }
     });
-    const [first, ...more] = (await Promise.all(asking)).flat();
-    if (first !== undefined) return [first, ...more];
-    const refusal = errors.find((error) => !isUnanswered(error));
-    const why = errors.map(({ message }) => message).join('; ');
-    throw refusal ?? new KeychainError('NOT_SERVING', `start a server that has data: ${why}`);
+    return { plans: (await Promise.all(asking)).flat(), failures };
   }
 
   async #call(endpoint: string, confirmed: RecoveryPlan | undefined): Promise<RecoveryPlan> {

@@ -16,6 +16,7 @@ import { nodeMethods } from '../../chain/service.js';
 import { faultOfDamage } from '../../chain/store/open-store.js';
 import { NodeMeter } from '../../chain/telemetry/meter.js';
 import { Archiver } from '../../copy/archive/archiver.js';
+import type { ArchiveUse } from '../../gen/keychaindb/v1/archive.js';
 import { ChainService } from '../../gen/keychaindb/v1/chain.js';
 import {
   type CoordinatorPush,
@@ -126,6 +127,11 @@ export class NodeRole {
   /** The present incarnation; undefined before the first one. */
   get current(): NodeHandle | undefined {
     return this.#current;
+  }
+
+  /** Where the cluster has archived, as the store of this node remembers it. */
+  archiveUse(): Promise<ArchiveUse | undefined> {
+    return this.#archiver.use();
   }
 
   /** The newest view that the node has stored. */

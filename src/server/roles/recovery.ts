@@ -90,7 +90,7 @@ export class Recovery {
     if (archive !== undefined && plan.kept === own.id && own.view && own.copy) {
       const { last, revision } = own.copy;
       const kept = { id: own.id, index: last?.index ?? 0, revision };
-      await refuseIfArchiveIsAhead(archive, own.view, kept);
+      await refuseIfArchiveIsAhead(archive, own.view, kept, await this.#parts.node?.archiveUse());
       this.#mustRun();
     }
     if (confirmed === undefined) return plan;

@@ -189,14 +189,19 @@ t.test('R36: a recovery is refused while the archive has later writes, or may ha
   const [id = '', lineage] = timeline?.name.split('-') ?? [];
   const view = { clusterId: Buffer.from(id, 'hex'), lineage: Number(lineage) };
   const { index = 0 } = timeline?.end ?? {};
-  const recover = (index: number, of = view) =>
-    it.done(refuseIfArchiveIsAhead(archive, of, { id: 's3', index, revision: 2 }).catch(String));
+  const use = { url: archive.url, timeline: timeline?.name ?? '', origin: undefined };
+  const recover = (index: number, of = view, from = archive) =>
+    it.done(refuseIfArchiveIsAhead(from, of, { id: 's3', index, revision: 2 }, use).catch(String));
   t.match(
     await recover(index - 1),
     /reaches revision 3, and the copy of s3 only 2.*archive restore/,
   );
   t.equal(await recover(index), undefined);
   t.equal(await recover(0, { ...view, lineage: 9 }), undefined, 'another timeline');
+  const empty = it.archive.reader(new Map());
+  t.match(await recover(index, view, empty), /sim lacks all that this cluster has archived.*mount/);
+  const kept = { id: 's3', index, revision: 2 };
+  await t.resolves(refuseIfArchiveIsAhead(empty, view, kept, undefined), 'a new archive');
   t.capture(
     archive,
     'with',
