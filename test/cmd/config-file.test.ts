@@ -1,9 +1,13 @@
+import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import type { Option } from 'commander';
 import t from 'tap';
+import { stringify } from 'yaml';
+import { commandAt } from '../../src/cmd/flags/command.js';
 import { applyConfigFile } from '../../src/cmd/flags/config-file.js';
 import { program } from '../../src/cmd/program.js';
 import { refusal } from '../support/refusal.js';
@@ -66,6 +70,101 @@ t.test('a flag wins over the environment, that over the file', async (t) => {
   t.match(values, { heartbeatMs: 80, readLeaseMs: 2000, detectionMs: 900 });
 });
 
+t.test('of two files, a server reads the last', async (t) => {
+  const first = fileOf({ ...node, id: 'first' }, '.json');
+  t.match(await valuesOf('node', node, ['--config', first]), { id: 'n1' });
+});
+
+/** By the placeholder of a flag: what a user writes, and what that means. */
+const samples: Readonly<Record<string, readonly [written: unknown, meant: unknown]>> = {
+  bytes: ['2KiB', 2_048],
+  count: [7, 7],
+  dir: ['/a/dir', '/a/dir'],
+  duration: ['90s', 90_000],
+  file: ['/a/file', '/a/file'],
+  'host:port': ['h:7', 'h:7'],
+  'host:port,…': [
+    ['h:7', 'h:8'],
+    ['h:7', 'h:8'],
+  ],
+  id: ['007', '007'],
+  'id=host:port,…': [
+    ['a=h:7', 'b=h:8'],
+    new Map([
+      ['a', 'h:7'],
+      ['b', 'h:8'],
+    ]),
+  ],
+  ms: [77, 77],
+  name: ['a', 'a'],
+  'name,…': [
+    ['a', 'b'],
+    ['a', 'b'],
+  ],
+  'origin,…': [
+    ['http://a', 'http://b'],
+    ['http://a', 'http://b'],
+  ],
+  part: [0.125, 0.125],
+  time: ['45s', 45_000],
+  url: ['http://h:7', 'http://h:7'],
+  'url,…': [
+    ['http://h:7', 'http://h:8'],
+    ['h:7', 'h:8'],
+  ],
+  '--advertise-client-urls': [['http://h:7'], ['http://h:7']],
+  '--archive': ['/an/archive', '/an/archive'],
+  '--archive-restore': [7, { flag: '7', revision: 7 }],
+  '--cipher-suites': [['TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256'], 'ECDHE-RSA-AES128-GCM-SHA256'],
+  '--log-bytes-max': ['2MiB', 2 ** 21],
+};
+
+function samplesOf(option: Option): readonly (readonly [written: unknown, meant: unknown])[] {
+  const { long = '', flags, argChoices } = option;
+  const placeholder = /<(.*)>/.exec(flags)?.[1];
+  if (placeholder === undefined)
+    return [true, false].map((isOn) => [isOn, isOn !== long.startsWith('--no-')]);
+  if (argChoices !== undefined) return argChoices.map((choice) => [choice, choice]);
+  return [samples[long] ?? samples[placeholder] ?? assert.fail(`add a sample for ${flags}`)];
+}
+
+t.test(
+  'each flag of the server has the same value from the command line, a variable, YAML and JSON',
+  async (t) => {
+    const place = {
+      id: 's',
+      listen: 'h:1',
+      'peer-listen': 'h:2',
+      'data-dir': 'd',
+      cluster: 's=h:2',
+    };
+    const { options } = commandAt(program(), ['server']).found;
+    for (const option of options.filter(({ long }) => long !== '--config')) {
+      const key = option.long?.slice(2) ?? '';
+      const others = Object.fromEntries(Object.entries(place).filter(([name]) => name !== key));
+      for (const [written, meant] of samplesOf(option)) {
+        const variable = `KEYCHAINDB_${key.toUpperCase().replaceAll('-', '_')}`;
+        process.env[variable] = String(written);
+        const ofVariable = await valuesOf('server', others).finally(
+          () => delete process.env[variable],
+        );
+        const content = { ...others, [key]: written };
+        const all = [
+          await valuesOf('server', others, [`--${key}=${written}`]),
+          ofVariable,
+          await valuesOf('server', stringify(content), [], '.yaml'),
+          await valuesOf('server', content),
+        ];
+        t.strictSame(
+          all.map((values) => values[option.attributeName()]),
+          all.map(() => meant),
+          `${key}: ${written}`,
+        );
+      }
+    }
+  },
+);
+
 t.test('a key that there is not is refused, with the one that was meant', async (t) => {
   await t.rejects(
     valuesOf('node', { ...node, 'hartbeat-ms': 70 }),
@@ -106,7 +205,7 @@ t.test('switches take their words, and a file may be YAML or have a byte order m
     t.strictSame([id, join, heartbeatMs, coordinators], ['007', true, 70, ['a:3', 'b:4']]);
   }
   await t.rejects(valuesOf('node', 'id: a\nid: b', [], '.yml'), /unique at line 2, column 1$/);
-  await t.rejects(valuesOf('node', 'id:', [], '.yml'), /id: it is not a string/);
+  await t.rejects(valuesOf('node', 'id:', [], '.yml'), /id: it is empty/);
   await t.rejects(valuesOf('node', '{"id":"a","id":"b"}'), /id: it is given twice/);
   t.match(await valuesOf('ls', '\ufeff{"timeout":"9s"}'), { timeout: 9_000 });
   await t.rejects(valuesOf('get', { timeout: 5 }, ['a']), /5ms or 5s/);

@@ -123,7 +123,8 @@ t.test('https:// means TLS', async (t) => {
   t.ok(clientTls(parsed('get a --endpoints https://h:1')));
   t.ok(clientTls(parsed('get a', { KEYCHAINDB_ENDPOINTS: 'https://h:1' })));
   t.notOk(clientTls(parsed('get a --endpoints h:1', { KEYCHAINDB_ENDPOINTS: 'https://h:1' })));
-  t.notOk(clientTls(parsed('get a --endpoints https://h:1 --endpoints http://h:1')));
+  t.ok(clientTls(parsed('get a --endpoints https://h:1 --endpoints h:2')));
+  t.throws(() => parsed('get a --endpoints https://h:1 --endpoints http://h:2'), /cannot be mixed/);
   t.throws(
     () => tlsFilesOf(parsed(`${server} --cluster a=https://h:3`)),
     /--cluster needs --cert-file/,
@@ -188,6 +189,24 @@ t.test('a command refuses a second value of a flag, and a server takes the last 
     t.throws(() => parsed(line), /is given twice/, line);
   t.match(parsed('get a --timeout 1s --timeout 2s'), { timeout: 2_000 });
   t.match(parsed(`${server} --id other`), { id: 'other' });
+});
+
+t.test('the mentions of a list with commas add up, and replace its variable', async (t) => {
+  const { endpoints } = parsed('get a --endpoints a:1,b:1 --endpoints=c:1 --endpoints c:1', {
+    KEYCHAINDB_ENDPOINTS: 'd:1',
+  });
+  t.strictSame(endpoints, ['a:1', 'b:1', 'c:1']);
+  t.strictSame(parsed('import --from-etcd a:1 --from-etcd b:1')['fromEtcd'], ['a:1', 'b:1']);
+  t.strictSame(parsed('chain recover a --lose b --lose c')['lose'], ['b', 'c']);
+  t.throws(() => parsed('get a --config a.json --config b.json'), /is given twice/);
+});
+
+t.test('the shell forgets the flags of its last line', async (t) => {
+  const get = commandAt(program(), ['get']).found.action(() => undefined);
+  for (const revision of [5, 6]) {
+    get.parse(['a', `--revision=${revision}`, `--endpoints=h:${revision}`], { from: 'user' });
+    t.strictSame([get.opts()['revision'], get.opts()['endpoints']], [revision, [`h:${revision}`]]);
+  }
 });
 
 t.test('the values of a flag that selects add up, and replace those of its variable', async (t) => {

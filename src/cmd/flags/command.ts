@@ -1,6 +1,6 @@
 import { Argument, type Command, Option } from 'commander';
 import { exitCodes } from '../../base/exit-codes.js';
-import { checkDoubtfulInput, refuseSecondValues, type WarnedFlags } from './doubtful-input.js';
+import { checkDoubtfulInput, keepSecondValues, type WarnedFlags } from './doubtful-input.js';
 import type { HttpsFlags } from './flag-input.js';
 import { extendFlags } from './flag-input.js';
 import { refuseRemovedFlags } from './removed-flags.js';
@@ -100,7 +100,7 @@ export interface Declaration<Arguments = ArgumentTable, Flags = FlagTable> {
   readonly examples?: readonly string[];
   /** The command writes `flagWarnings` to its log. Other commands print them. */
   readonly logsWarnings?: true;
-  /** The last mention of a flag wins, because installers append their overrides. Other commands refuse a second value. */
+  /** The last mention of a flag wins, because installers append their overrides. Other commands add up lists, and refuse other second values. */
   readonly takesLastValue?: true;
   /** Changes the way in which Commander reads the command. */
   readonly adapt?: (command: Command) => void;
@@ -159,7 +159,7 @@ export function addCommand(parent: Command, spec: CommandSpec): Command {
   for (const option of optionsOf(flags ? { ...flags, ...config } : {})) added.addOption(option);
   extendFlags(added);
   checkDoubtfulInput(added);
-  if (!spec.takesLastValue) refuseSecondValues(added);
+  if (!spec.takesLastValue) keepSecondValues(added);
   refuseRemovedFlags(added, variableOf);
   spec.adapt?.(added);
   if (!spec.logsWarnings) added.hook('preAction', () => printFlagWarnings(added));

@@ -6,7 +6,7 @@ import { isStdin, readStdin } from '../terminal/input.js';
 import { commandAt } from './command.js';
 import type { Setting } from './config-settings.js';
 import { localPath } from './doubtful-input.js';
-import { takesSeveral } from './flag-input.js';
+import { isSwitch, takesSeveral } from './flag-input.js';
 import { switchValue } from './parsers.js';
 import { refusalOfKey } from './removed-flags.js';
 
@@ -65,10 +65,10 @@ function isForOthers(root: Command, command: Command, key: string): boolean {
   return !owns(command) && isKnown(root);
 }
 
-/** The words after -- belong to a command that this process runs, and `parseArgs` skips them. */
+/** The last mention counts. The words after -- belong to a command that this process runs, and `parseArgs` skips them. */
 function fileIn(argv: readonly string[]): string | undefined {
-  const options = { config: { type: 'string', multiple: true } } as const;
-  const [file] = parseArgs({ args: [...argv], options, strict: false }).values.config ?? [];
+  const options = { config: { type: 'string' } } as const;
+  const file = parseArgs({ args: [...argv], options, strict: false }).values.config;
   return typeof file === 'string' ? file : undefined;
 }
 
@@ -79,7 +79,7 @@ function parsed(option: Option, value: Setting): unknown {
   const { argChoices } = option;
   const text = String(value);
   try {
-    if (option.isBoolean()) return switchValue(text) !== option.negate;
+    if (isSwitch(option)) return switchValue(text) !== option.negate;
     if (argChoices?.includes(text) === false)
       throw new Error(`it is one of ${argChoices.join(', ')}`);
     return option.parseArg === undefined ? text : option.parseArg(text, undefined);

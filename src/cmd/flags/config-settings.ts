@@ -3,6 +3,7 @@ import type { Option } from 'commander';
 import { parseDocument, type YAMLError } from 'yaml';
 import { KeychainError } from '../../base/errors.js';
 import { checked, parseJson } from '../../base/json-input.js';
+import { isSwitch } from './flag-input.js';
 
 /* The syntax and the schema of the config file. Loaded only if there is such a file. All errors are BAD_REQUEST. */
 
@@ -42,10 +43,15 @@ export function notYaml({ code, message, linePos }: YAMLError): KeychainError {
 /** The values of these options, under their names without dashes. */
 export function settingsOf(
   options: readonly Option[],
-  values: unknown,
+  values: Readonly<Record<string, unknown>>,
 ): Readonly<Record<string, Setting | undefined>> {
+  const empty = options.find(({ long = '' }) => values[long.slice(2)] === null);
+  if (empty !== undefined) {
+    const message = `${empty.long?.slice(2)}: it is empty: give it a value, or remove the key`;
+    throw new KeychainError('BAD_REQUEST', message);
+  }
   const fields = options.map((option) => {
-    const schema = Type.Optional(option.isBoolean() ? ofSwitch : ofValue);
+    const schema = Type.Optional(isSwitch(option) ? ofSwitch : ofValue);
     return [option.long?.slice(2) ?? '', schema] as const;
   });
   const schema = Type.Object(Object.fromEntries(fields), { additionalProperties: false });

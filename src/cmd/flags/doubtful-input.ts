@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { isAbsolute } from 'node:path';
 import { type Command, InvalidArgumentError, type Option } from 'commander';
-import { takesSeveral } from './flag-input.js';
+import { isSwitch, takesSeveral } from './flag-input.js';
 import { isBareNumber, missingUnit } from './parsers.js';
 
 /*
@@ -94,19 +94,36 @@ function pathWarning(path: string): string | undefined {
 }
 
 /** An alias or a script sets these, and its user overrides them. */
-const overridable = ['config', 'endpoints', 'output', 'timeout', 'user'];
+const overridable = ['output', 'timeout', 'user'];
 
-/** Commander would keep the last value: `get a --revision 5 --revision 6` would drop one without a word. */
-export function refuseSecondValues(command: Command): void {
+/**
+ * Commander would keep the last value: `get a --revision 5 --revision 6` would drop one without a word. The mentions of a flag that takes
+ * a list with commas are read as one list. Any other flag refuses a second value.
+ */
+export function keepSecondValues(command: Command): void {
+  const mentions: Set<string>[] = [];
+  const parseOptions = command.parseOptions.bind(command);
+  // The shell parses many lines with one command.
+  command.parseOptions = (words) => {
+    try {
+      return parseOptions(words);
+    } finally {
+      for (const typed of mentions) typed.clear();
+    }
+  };
   for (const option of command.options) {
-    if (!option.required || takesSeveral(option) || overridable.includes(option.name())) continue;
-    let first: string | undefined;
-    command.parent?.hook('preSubcommand', () => {
-      first = undefined;
-    });
+    if (isSwitch(option) || takesSeveral(option) || overridable.includes(option.name())) continue;
+    const typed = new Set<string>();
+    mentions.push(typed);
+    const { parseArg } = option;
+    const isList = option.flags.endsWith(',…>') && parseArg !== undefined;
+    if (isList) {
+      option.argParser((text: string, previous: unknown) =>
+        parseArg([...new Set([...typed, text])].join(), previous),
+      );
+    }
     command.on(`option:${option.name()}`, (value: string) => {
-      first ??= value;
-      if (value !== first)
+      if (typed.add(value).size > 1 && !isList)
         command.error(
           `error: ${option.long} is given twice, and takes one value: run the command once for each`,
         );

@@ -58,7 +58,8 @@ function addUpValues(command: Command, option: Option, parse: ListParser): void 
   });
 }
 
-function isSwitch(option: Option): boolean {
+/** Commander's `isBoolean` is false for a flag `--no-…`. */
+export function isSwitch(option: Option): boolean {
   return !option.required && !option.optional && option.long !== '--version';
 }
 

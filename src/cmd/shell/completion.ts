@@ -41,7 +41,7 @@ function readWords(
     if (asking !== undefined) asking = undefined;
     else if (word.startsWith('-') && word !== '-') {
       asking = options.find(
-        (option) => [option.long, option.short].includes(word) && !option.isBoolean(),
+        (option) => [option.long, option.short].includes(word) && option.required,
       );
     } else count += 1;
   }
