@@ -1,5 +1,7 @@
 import { execFileSync } from 'node:child_process';
+import { closeSync } from 'node:fs';
 import t from 'tap';
+import { openLibc } from '../../src/cmd/terminal/libc.js';
 import { until } from '../../tools/lab/base/until.js';
 import { notifySocket } from '../support/systemd.js';
 
@@ -21,6 +23,28 @@ t.test('a process notifies systemd, if that waits for it', async (t) => {
   t.same(notices, ['READY=1']);
   t.match(evaluated(script, { NOTIFY_SOCKET: `${path}.none` }), /got no readiness notice/);
 });
+
+t.test(
+  'the notice reaches an abstract socket',
+  { skip: process.platform !== 'linux' },
+  async (t) => {
+    const { socket, bind, recv } = openLibc({
+      socket: { arguments: ['i32', 'i32', 'i32'], return: 'i32' },
+      bind: { arguments: ['i32', 'pointer', 'u32'], return: 'i32' },
+      recv: { arguments: ['i32', 'pointer', 'u64', 'i32'], return: 'i64' },
+    });
+    const [name, fd] = [`keychaindb-${process.pid}`, socket(1, 2, 0)];
+    t.teardown(() => closeSync(fd));
+    const address = Buffer.from(`\x01\0\0${name}`);
+    t.equal(bind(fd, address, address.length), 0);
+    const script = `(await import('./terminal/process.js')).notifySystemd({ warn: console.log })`;
+    t.equal(evaluated(script, { NOTIFY_SOCKET: `@${name}` }), '');
+    const notice = Buffer.alloc(64);
+    const length = recv(fd, notice, 64n, 0x40);
+    t.equal(String(notice.subarray(0, Number(length))), 'READY=1');
+    t.match(evaluated(script, { NOTIFY_SOCKET: `@${name}-none` }), /got no readiness notice/);
+  },
+);
 
 t.test('the heap is sized by the memory, unless the operator has set its sizes', async (t) => {
   const script = (gibibytes: number): string => `

@@ -1,4 +1,5 @@
 import type { WrappedFunctionsFromDefinitions } from 'node:ffi';
+import { openLibc } from '../terminal/libc.js';
 
 /*
  * glibc's malloc keeps the memory of the greatest burst: it raises its thresholds whenever a large buffer is freed, and never returns
@@ -26,14 +27,9 @@ export function tuneMalloc(): () => void {
 
 /** Undefined: there is another C library, or Node may not call it. */
 function openGlibc(): WrappedFunctionsFromDefinitions<typeof signatures> | undefined {
-  // Node would write into the server's log that the module is experimental.
-  const { emitWarning } = process;
-  process.emitWarning = () => undefined;
   try {
-    return process.getBuiltinModule('node:ffi').dlopen(null, signatures).functions;
+    return openLibc(signatures);
   } catch {
     return undefined;
-  } finally {
-    process.emitWarning = emitWarning;
   }
 }
