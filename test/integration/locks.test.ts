@@ -5,6 +5,7 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
+import { localProcesses } from '../../src/cmd/terminal/local-processes.js';
 import { until } from '../../tools/lab/base/until.js';
 import { main } from '../../tools/lab/processes/cluster.js';
 import { runProgram } from '../support/commands.js';
@@ -97,6 +98,41 @@ t.test('after the loss of a lock, nothing that its command has started is left',
   await client.leases.revoke((await client.locks.leader('c'))?.lease ?? '');
   t.equal(await losing.line(), undefined);
   t.equal(await losing.ended, 3);
+});
+
+t.test('nothing that the command has started outlives its leadership', async (t) => {
+  // These children keep stdout open while they live.
+  const stopped = start(
+    'elect',
+    'd',
+    'one',
+    '--',
+    'sh',
+    '-c',
+    'env -i sh -c "echo ready; sleep 600" | cat',
+  );
+  await stopped.line();
+  stopped.child.kill('SIGTERM');
+  t.equal(await stopped.line(), undefined, 'after a signal');
+  t.equal(await stopped.ended, 143);
+  const done = start('elect', 'd', 'two', '--', 'sh', '-c', 'sleep 600 & exit 5');
+  t.equal(await done.line(), undefined, 'after the exit of the command');
+  t.equal(await done.ended, 5);
+  const killed = start(
+    'elect',
+    'd',
+    'three',
+    '--',
+    'sh',
+    '-c',
+    "trap '' TERM; (sleep 600 &); echo ready; sleep 600",
+  );
+  await killed.line();
+  await until('the watchdog runs', async () =>
+    (await localProcesses()).some(({ argv }) => argv[2]?.startsWith('read -r line')),
+  );
+  killed.child.kill('SIGKILL');
+  t.equal(await killed.line(), undefined, 'after SIGKILL');
 });
 
 t.test('an election shows each leader to its observers', async (t) => {

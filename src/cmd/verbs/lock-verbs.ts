@@ -1,5 +1,4 @@
 import type { ChildProcess } from 'node:child_process';
-import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { constants } from 'node:os';
 import { rangeEntryJson } from '../../api/json/json.js';
@@ -11,7 +10,7 @@ import { say } from '../../base/terminal-text.js';
 import type { EnterLockOptions, Lock } from '../../client/client.js';
 import type { FlagsOf } from '../flags/command.js';
 import { durationTo, millisecondsOf, wholeNumber } from '../flags/parsers.js';
-import { stopWithOffspring } from '../terminal/offspring.js';
+import { Offspring } from '../terminal/offspring.js';
 import { print, terminalWidth } from '../terminal/output.js';
 import { failed, stopSignal } from '../terminal/process.js';
 import type { ClientFlags } from './client-command.js';
@@ -92,40 +91,35 @@ async function hold(
   }
 }
 
-/** Milliseconds that a command may take to end after its lock was lost. */
-const farewellMs = 1_000;
+/** Milliseconds that processes may take to end: after their lock was lost, and while it is still held. */
+const graceMs = { lost: 1_000, held: 10_000 } as const;
 const passedOn = ['SIGTERM', 'SIGHUP', 'SIGINT'] as const;
 
-/** Runs a command while the lock is held, and returns its exit code. If the lock is lost, the command is stopped. */
+/** Runs a command while the lock is held, and returns its exit code. Nothing that the command has started outlives the lock. */
 async function runGuarded(lock: Lock, [program = '', ...args]: readonly string[]): Promise<number> {
-  const key = Buffer.from(lock.key).toString();
-  const child = spawn(program, args, {
-    stdio: 'inherit',
-    env: {
-      ...process.env,
-      KEYCHAINDB_LOCK_KEY: key,
-      KEYCHAINDB_LOCK_FENCE: String(lock.fence),
-    },
+  const offspring = new Offspring(program, args, {
+    ...process.env,
+    KEYCHAINDB_LOCK_KEY: Buffer.from(lock.key).toString(),
+    KEYCHAINDB_LOCK_FENCE: String(lock.fence),
   });
   const passOn = (signal: NodeJS.Signals): void => {
     // A terminal sends SIGINT to the command, too.
-    if (signal !== 'SIGINT' || !process.stdin.isTTY) child.kill(signal);
+    if (signal !== 'SIGINT' || !process.stdin.isTTY) offspring.signal(signal);
   };
   for (const signal of passedOn) process.on(signal, passOn);
   let stopping: Promise<void> | undefined;
   const stop = (): void => {
     say(`the lock is lost: ${program} is stopped`);
-    if (child.pid !== undefined)
-      stopping = stopWithOffspring(child.pid, `KEYCHAINDB_LOCK_KEY=${key}`, farewellMs);
+    stopping = offspring.stop(graceMs.lost);
   };
   lock.signal.addEventListener('abort', stop);
   if (lock.signal.aborted) stop();
   try {
-    const code = await exitCodeOfChild(child, program);
+    const code = await exitCodeOfChild(offspring.command, program);
+    await (stopping ?? offspring.stop(graceMs.held));
     return lock.signal.aborted ? failed(lock.signal.reason) : code;
   } finally {
     lock.signal.removeEventListener('abort', stop);
-    await stopping;
     for (const signal of passedOn) process.off(signal, passOn);
   }
 }
