@@ -12,6 +12,7 @@ import { program } from '../../src/cmd/program.js';
 import { until } from '../../tools/lab/base/until.js';
 import { isRunning, Lab } from '../../tools/lab/processes/cluster.js';
 import { runCommand } from '../support/commands.js';
+import { clientFor, enableUsers } from '../support/labs.js';
 import { testDir } from '../support/test-dir.js';
 
 /* The demo recognizes another demo, or another program, by /proc. */
@@ -157,6 +158,24 @@ t.test(
     );
   },
 );
+
+t.test('a demo starts again after users were turned on', async (t) => {
+  const options = { servers: 2, dataDir: await newDataDir(t) };
+  let lab = await Lab.start(options);
+  t.teardown(() => lab.stop());
+  await lab.client().put('greeting', 'hello');
+  await enableUsers(lab.client());
+  await lab.stop();
+  lab = await Lab.start(options);
+  const root = clientFor(t, {
+    endpoints: lab.addresses('proxy'),
+    user: 'root',
+    password: 'secret',
+    timeoutMs: 30_000,
+  });
+  t.equal(await root.text('').get('greeting'), 'hello');
+  await lab.stop();
+});
 
 /** The flags that a command reads from these arguments. */
 function parsed(name: string, args: readonly string[]) {

@@ -16,8 +16,6 @@ import {
   type View,
 } from '../../gen/keychaindb/v1/coordinator.js';
 import { isReplica, servingOf } from '../../model/view.js';
-import { Connections } from '../../net/dial/connections.js';
-import { dialStream } from '../../net/dial/framed-dialer.js';
 import { freePorts } from '../../net/socket/free-ports.js';
 import { clientConnector } from '../../net/tls/secure-connector.js';
 import type { ClusterVerbs } from '../../rpc/retry/cluster-verbs.js';
@@ -37,8 +35,8 @@ import {
 } from './plan.js';
 import { addDemoUsers, ask, type DemoTls, isReady, makeDemoCerts, readerOf } from './tls.js';
 
-/** Milliseconds that one attempt to add a node may take. */
-const addMs = 5_000;
+/** Milliseconds that one request to the coordinators may take. */
+const attemptMs = 5_000;
 /** Milliseconds that processes may take to end before they are killed. */
 const stopMs = 5_000;
 /** glibc keeps freed memory in one arena for each thread: a node would grow for as long as it is busy (decision 17). */
@@ -180,92 +178,101 @@ class Demo {
     if (this.#isStopping) return;
     for (const each of this.#processes) if (!isCoordinator(each)) void this.#spawn(each);
 
-    const addresses = coordinators.map(({ peer, grpc }) => peer ?? grpc);
+    // Users close the ports between the processes to all but an operator's certificate.
+    const addresses = this.#tls
+      ? coordinators.map(({ peer, grpc }) => peer ?? grpc)
+      : this.#processes.filter(isForClients).map(({ grpc }) => grpc);
     const connector = this.#tls && clientConnector(this.#tls);
     const verbs = clusterVerbs({ addresses, clock: systemClock, connector });
-    const connections = new Connections(undefined, connector);
     try {
       this.#awaited = 'the coordinators have a leader';
+      const first = await this.#view(verbs);
+      const known = [...(first?.members ?? []), ...(first?.others ?? [])].map(({ id }) => id);
       // The first node that is added becomes the head. Servers join by themselves.
-      for (const each of this.#processes) if (each.role === 'node') await this.#add(each, verbs);
+      for (const each of this.#processes)
+        if (each.role === 'node' && !known.includes(each.id)) await this.#add(each, verbs);
       progress('the coordinators have a leader');
       this.#awaited = 'all nodes serve';
-      const view = await this.#allServe(addresses, connections);
-      if (view.length === 0 && view.others.some(isReplica)) {
+      const view = await this.#allServe(verbs);
+      // A server that is added to a demo is a replica, too, until it has its copy.
+      const hasSpares = this.#processes.some(({ argv }) => argv.includes('--spare'));
+      if (view.length === 0 && hasSpares && view.others.some(isReplica)) {
         const request = { length: view.members.length, expectedEpoch: 0 };
-        await verbs.setChainLength(request, this.#flags.startTimeout);
+        await verbs.setChainLength(request, this.#flags.startTimeout).catch((thrown: unknown) => {
+          if (KeychainError.from(thrown).reason !== 'LOGIN_NEEDED') throw thrown;
+          progress(
+            `no spare steps in until root runs: ${ownName()} chain length ${request.length}`,
+          );
+        });
       }
       this.#awaited = 'the proxies answer';
       await this.#proxiesAnswer();
     } finally {
       verbs.close();
-      connections.close();
     }
   }
 
-  /** Adding a node twice changes nothing. So this asks again while the coordinators have no leader, or a new one. */
-  async #add({ id, grpc: address }: DemoProcess, verbs: ClusterVerbs): Promise<void> {
+  /** Asks until the coordinators have a leader. Undefined: there is no chain yet. */
+  async #view(verbs: ClusterVerbs): Promise<View | undefined> {
+    const { view } = await this.#untilAnswered(() =>
+      verbs.call(CoordinatorService.getMembers, { stale: false }, attemptMs),
+    );
+    return view;
+  }
+
+  async #untilAnswered<Answer>(ask: () => Promise<Answer>): Promise<Answer> {
     for (;;) {
       try {
-        await verbs.addMember({ id, address, spare: false, expectedEpoch: 0 }, addMs);
-        break;
+        return await ask();
       } catch (thrown) {
-        const error = KeychainError.from(thrown);
-        // The node is a member at another address: its process has not yet reported the new one.
-        if (error.reason === 'MEMBER_EXISTS') break;
-        if (!isUnanswered(error) || error.reason === 'SHUTTING_DOWN' || this.#isStopping)
-          throw error;
+        if (!isUnanswered(thrown) || this.#isStopping) throw thrown;
       }
+      await pause(systemClock, pollMs);
     }
+  }
+
+  /** Adding a node twice changes nothing. */
+  async #add({ id, grpc: address }: DemoProcess, verbs: ClusterVerbs): Promise<void> {
+    await this.#untilAnswered(() =>
+      verbs.addMember({ id, address, spare: false, expectedEpoch: 0 }, attemptMs),
+    );
     this.#moved();
   }
 
   /** Resolves with the first view in which each node serves, or is a replica. */
-  #allServe(addresses: readonly string[], connections: Connections): Promise<View> {
+  async #allServe(verbs: ClusterVerbs): Promise<View> {
     // A node that a server has taken over keeps its name, so nodes are found by their addresses.
     const nodes = this.#processes
       .filter(({ role }) => role === 'node' || role === 'server')
       .map(({ id, peer, grpc }) => ({ id, address: peer ?? grpc }));
-    const dialer = dialStream(connections, CoordinatorService.watchViews);
-    return new Promise<View>((resolve) => {
-      let most = 0;
-      let furthest = 0;
-      let isServed = false;
-      const look = (view: View): void => {
-        const serving = [...servingOf(view), ...view.others.filter(isReplica)];
-        // A node that is being synced is progress, too.
-        const steps = [...view.members, ...view.others].reduce(
-          (sum, m) => sum + stepsIn.indexOf(m.state) + 1,
-          0,
-        );
-        if (steps > furthest) {
-          furthest = steps;
-          this.#moved();
-        }
-        if (serving.length > most) {
-          most = serving.length;
-          const missing = nodes.filter(({ address }) => !isIn(serving, address));
-          this.#awaited = `${missing.map(({ id }) => id).join(', ')} serves, too`;
-          progress(`${most} of ${nodes.length} nodes serve`);
-        }
-        isServed ||= nodes.every(({ address }) => isIn(serving, address));
-        if (isServed) resolve(view);
-      };
-      const watch = (address: string): void => {
-        const closed = (): void => {
-          if (!isServed && !this.#isStopping) systemClock.after(redialMs, () => watch(address));
-        };
-        dialer.dial(address, { message: look, closed }).send({});
-      };
-      for (const address of addresses) watch(address);
-    });
+    for (let [most, furthest] = [0, 0]; ; await pause(systemClock, pollMs)) {
+      const view = await this.#view(verbs);
+      if (view === undefined) continue;
+      const serving = [...servingOf(view), ...view.others.filter(isReplica)];
+      const missing = nodes.filter(({ address }) => !isIn(serving, address));
+      // A node that is being synced is progress, too.
+      const steps = [...view.members, ...view.others].reduce(
+        (sum, m) => sum + stepsIn.indexOf(m.state) + 1,
+        0,
+      );
+      if (steps > furthest) {
+        furthest = steps;
+        this.#moved();
+      }
+      if (serving.length > most) {
+        most = serving.length;
+        this.#awaited = `${missing.map(({ id }) => id).join(', ')} serves, too`;
+        progress(`${most} of ${nodes.length} nodes serve`);
+      }
+      if (missing.length === 0) return view;
+    }
   }
 
   async #proxiesAnswer(): Promise<void> {
     for (const { id, http } of this.#processes.filter(isForClients)) {
       // One worker of a proxy may answer while others still start.
       while (!this.#isStopping && !(this.#up.has(id) && (await isReady(http, this.#tls)))) {
-        await pause(systemClock, 20);
+        await pause(systemClock, pollMs);
       }
       this.#moved();
     }
@@ -352,8 +359,8 @@ function isIn(members: readonly Member[], address: string): boolean {
   return members.some((member) => member.address === address);
 }
 
-/** Milliseconds until the demo dials a coordinator again. */
-const redialMs = 100;
+/** Milliseconds until the demo asks again. */
+const pollMs = 20;
 /** The states of a node on its way into the chain, in order. */
 const stepsIn: readonly MemberState[] = [
   MemberState.WAITING,
