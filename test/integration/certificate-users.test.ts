@@ -3,12 +3,11 @@ import { readFileSync } from 'node:fs';
 import { request } from 'node:https';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { credentials, Metadata } from '@grpc/grpc-js';
 import t from 'tap';
 import { authorText } from '../../src/base/author-text.js';
 import { noBytes } from '../../src/base/bytes.js';
-import { alsoForAddresses } from '../../src/base/grpc-tls.js';
 import { type KeychainClient, KeychainError } from '../../src/client/client.js';
+import { credentials, Metadata } from '../../src/client/grpc.js';
 import { makeCerts } from '../../src/cmd/verbs/certs.js';
 import { LoginRequest, KVClient as OwnClient } from '../../src/gen/keychaindb/v1/kv.js';
 import { until } from '../../tools/lab/base/until.js';
@@ -174,10 +173,7 @@ t.test('nobody but a proxy can say what a certificate names', async (t) => {
   const login = (name: string, at: string): Promise<string> => {
     const { ca, cert, key } = contentsOf(name);
     const insecure = { checkServerIdentity: () => undefined };
-    const client = new OwnClient(
-      at,
-      alsoForAddresses(credentials.createSsl(ca, key, cert, insecure)),
-    );
+    const client = new OwnClient(at, credentials.createSsl(ca, key, cert, insecure));
     const asked = { ...LoginRequest.decode(noBytes), user: 'root', certified: true };
     return new Promise((resolve) =>
       client.login(asked, new Metadata(), (error, answer) => {

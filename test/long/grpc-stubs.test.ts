@@ -29,7 +29,7 @@ t.test('the sample of the manual compiles and runs with the stubs of both packag
     symlinkSync(join(root, 'node_modules', name), join(cwd, 'node_modules', name));
   }
   const lab = await startLab(t, { servers: 1, args: ['--secure', '--no-users'] });
-  const address = lab.of('proxy')[0]?.grpc.replace('127.0.0.1', 'localhost') ?? '';
+  const address = lab.of('proxy')[0]?.grpc ?? '';
   await makeCerts(['client/app'], { dir: join(lab.dir, 'certs'), days: 1 });
   symlinkSync(join(lab.dir, 'certs'), join(cwd, 'certs'));
   const client = clientFor(t, {
