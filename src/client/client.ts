@@ -87,9 +87,9 @@ export function connect(options: ConnectOptions): KeychainClient {
   const isHttps = parsed.some((endpoint) => endpoint.isHttps);
   const connector = tls || isHttps ? clientConnector(tls ?? {}) : undefined;
   const operations = new Operations(options, { addresses, connector, clock, random });
-  const { login, targets } = operations;
+  const { login, targets, lastCluster } = operations;
   const cluster = clusterVerbs({ addresses, clock, connector, token: () => login?.token() });
-  const watches = new Watches({ clock, random, login, targets, operations });
+  const watches = new Watches({ clock, random, login, targets, lastCluster, operations });
   const watch: KeychainClient['watch'] = (keys = {}) => watches.open(keys);
   const timeoutOf = operations.timeoutOf.bind(operations);
   const reads = readMethods(operations);

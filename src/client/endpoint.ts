@@ -3,6 +3,7 @@ import type { KeychainError } from '../base/errors.js';
 import type { Random } from '../base/random.js';
 import type { SessionRequest, SessionResponse } from '../gen/keychaindb/v1/kv.js';
 import { Backoff } from '../rpc/retry/backoff.js';
+import type { LastCluster } from '../rpc/retry/watches.js';
 import type { Channel, ChannelHandler } from '../rpc/streams/channel.js';
 import { ConnectionCheck } from './connection-check.js';
 import { connectMs, idleMs, retiredMax } from './limits.js';
@@ -25,6 +26,7 @@ export interface Connection {
 
 export interface EndpointOptions {
   readonly connection: Connection;
+  readonly lastCluster?: LastCluster;
   readonly clock: Clock;
   readonly random: Random;
   /** Of the user; absent: the client has none. */
@@ -127,6 +129,7 @@ export class Endpoint {
     this.#stream = new OperationStream({
       clock,
       token: this.#options.token,
+      lastCluster: this.#options.lastCluster,
       dial: (handler) => connection.dial(handler),
       onDrain: (stream) => this.#onDrain(stream),
       lost: (stream) => this.#lost(stream),

@@ -77,7 +77,6 @@ export class FollowingMap<Value> extends Map<string, Value> implements LiveMap<V
   #currentAt = Number.NEGATIVE_INFINITY;
   /** What the listeners know. */
   #wasBehind = false;
-  #isChecking = false;
   #cancelTick: Cancel = () => undefined;
 
   /** Rejects if the first list fails. */
@@ -325,24 +324,7 @@ export class FollowingMap<Value> extends Map<string, Value> implements LiveMap<V
   #tick(): void {
     this.#cancelTick = this.#parts.clock.after(askMs, () => this.#tick());
     this.#ask();
-    if (this.isBehind && !this.#isChecking) void this.#reloadIfReplaced();
     this.#notify([]);
-  }
-
-  /**
-   * A new cluster at the same addresses counts its revisions from 1 again. The watch would wait for the map's revision, and then
-   * apply that cluster's changes to the keys of the old one.
-   */
-  async #reloadIfReplaced(): Promise<void> {
-    const { revision, signal } = this;
-    const { prefix } = this.#decoder;
-    this.#isChecking = true;
-    const newest = await this.#parts.store
-      .range({ prefix, limit: 1, keysOnly: true, signal })
-      .catch(() => undefined);
-    this.#isChecking = false;
-    if (newest === undefined || newest.revision >= revision) return;
-    await this.#watch?.return();
   }
 
   #notify(keys: readonly string[]): void {

@@ -5,6 +5,7 @@ import { RenewingMap } from '../base/renewing-map.js';
 import type { OperationResult, SessionRequest, SessionResponse } from '../gen/keychaindb/v1/kv.js';
 import type { Asked } from '../model/operations/operation.js';
 import { answerWithinMs } from '../rpc/call.js';
+import type { LastCluster } from '../rpc/retry/watches.js';
 import { BatchSender } from '../rpc/streams/batch-sender.js';
 import type { Channel, ChannelHandler } from '../rpc/streams/channel.js';
 import { toOperationError } from '../rpc/streams/operation-error.js';
@@ -57,6 +58,7 @@ export interface OperationStreamOptions {
   readonly clock: Clock;
   /** Of the user. */
   readonly token: (() => string | undefined) | undefined;
+  readonly lastCluster: LastCluster | undefined;
   dial(handler: ChannelHandler<SessionResponse>): Channel<SessionRequest>;
   /** The stream has brought answers, or fewer operations wait for it. */
   onDrain(stream: OperationStream): void;
@@ -95,7 +97,7 @@ export class OperationStream {
   constructor(options: OperationStreamOptions) {
     this.#options = options;
     this.#channel = options.dial({
-      message: ({ results }) => this.#hear(results),
+      message: (response) => this.#hear(response),
       closed: (_reason, error) => {
         // A channel may close before `dial` has returned it.
         queueMicrotask(() => this.#lost(error));
@@ -184,8 +186,10 @@ export class OperationStream {
     };
   }
 
-  #hear(results: readonly OperationResult[]): void {
+  #hear({ results, clusterId }: SessionResponse): void {
     if (this.#isOver) return;
+    const { lastCluster } = this.#options;
+    if (lastCluster !== undefined && clusterId !== undefined) lastCluster.id = clusterId;
     this.#heardAt = this.#options.clock.monotonic();
     for (const { id, result } of results) {
       const call = this.#inFlight.get(id);

@@ -17,6 +17,7 @@ import {
 import type { Asked, RequestOf, ResponseOf, Verb } from '../model/operations/operation.js';
 import type { SecureConnector } from '../net/tls/secure-connector.js';
 import { WriteIds } from '../rpc/retry/request-ids.js';
+import type { LastCluster } from '../rpc/retry/watches.js';
 import { fromOperationError } from '../rpc/streams/operation-error.js';
 import { parseTraceparent } from '../rpc/streams/trace-context.js';
 import { type AttemptResult, isFailed, runOperation } from './attempts.js';
@@ -50,6 +51,7 @@ export class Operations {
   readonly targets: Rotation<Target>;
   /** Undefined: the client has no user. */
   readonly login: Login | undefined;
+  readonly lastCluster: LastCluster = { id: undefined };
   readonly #timeoutMs: number;
   /** Undefined: reads go to the current endpoint too. */
   readonly #readServers: ReadServers | undefined;
@@ -72,7 +74,13 @@ export class Operations {
     const token = this.login?.token;
     const targetAt = (address: string, isLearned: boolean): Target => {
       const connection = new ProxyConnection(address, clock, connector, isLearned);
-      const endpoint = new Endpoint({ connection, clock, random, token });
+      const endpoint = new Endpoint({
+        connection,
+        clock,
+        random,
+        token,
+        lastCluster: this.lastCluster,
+      });
       return { connection, endpoint, score: new Score() };
     };
     const given = new Rotation(addresses.map((address) => targetAt(address, false)));

@@ -3,7 +3,12 @@ import { KeychainError } from '../base/errors.js';
 import type { Random } from '../base/random.js';
 import type { WatchRequest, WatchResponse, WatchStart } from '../gen/keychaindb/v1/kv.js';
 import { type OpenChanges, watchedChanges } from '../rpc/retry/watched-changes.js';
-import { type OpenWatch, ResumingWatches, type WatchReader } from '../rpc/retry/watches.js';
+import {
+  type LastCluster,
+  type OpenWatch,
+  ResumingWatches,
+  type WatchReader,
+} from '../rpc/retry/watches.js';
 import type { Dialer } from '../rpc/streams/channel.js';
 import { Keepalive } from '../rpc/streams/keepalive.js';
 import { pings } from '../rpc/streams/pings.js';
@@ -23,6 +28,7 @@ export interface WatchesOptions {
   readonly targets: Rotation<{ readonly connection: Pick<ProxyConnection, 'watch'> }>;
   /** Absent: the client has no user. */
   readonly login?: Login | undefined;
+  readonly lastCluster?: LastCluster;
   readonly operations?: Pick<Operations, 'hasReached' | 'whySilent' | 'timeoutOf' | 'holdUntil'>;
 }
 
@@ -35,7 +41,7 @@ export class Watches {
   readonly #options: WatchesOptions;
 
   constructor(options: WatchesOptions) {
-    const { clock, random, targets } = options;
+    const { clock, random, targets, lastCluster } = options;
     this.#options = options;
     this.#link = new Keepalive({ clock, ...watchLook });
     let target = targets.current;
@@ -46,6 +52,7 @@ export class Watches {
     this.#watches = new ResumingWatches({
       clock,
       random,
+      lastCluster,
       dial: (handler) => {
         target = targets.current;
         return dialer.dial('', handler);

@@ -11,8 +11,9 @@ import { GatheredChanges } from './gathered-changes.js';
 export function acceptWatches(
   watches: ClientWatches,
   clock: Clock,
+  clusterId: () => Uint8Array | undefined,
 ): Acceptor<WatchResponse, WatchRequest> {
-  return (channel) => new WatchStream(watches, channel, clock);
+  return (channel) => new WatchStream(watches, channel, clock, clusterId);
 }
 
 /** The watches of one client. */
@@ -25,14 +26,20 @@ class WatchStream implements ChannelHandler<WatchRequest> {
   /** Watches may have paused since everything was sent. */
   #wasFull = false;
 
-  constructor(watches: ClientWatches, channel: Channel<WatchResponse>, clock: Clock) {
+  constructor(
+    watches: ClientWatches,
+    channel: Channel<WatchResponse>,
+    clock: Clock,
+    clusterId: () => Uint8Array | undefined,
+  ) {
     this.#watches = watches;
     this.#caller = channel;
-    this.#sender = new WatchSender(channel, watches.memory, () => {
+    const onDrain = (): void => {
       if (!this.#wasFull) return;
       this.#wasFull = false;
       for (const watch of this.#open.values()) watch.resume();
-    });
+    };
+    this.#sender = new WatchSender(channel, watches.memory, onDrain, clusterId);
     this.#gathered = new GatheredChanges(clock, (id, part) => this.#sender.tell(id, part));
   }
 

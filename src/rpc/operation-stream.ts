@@ -111,6 +111,7 @@ export class OperationStream implements ChannelHandler<SessionRequest> {
   #shown = -1;
   #refused = false;
   #owesView = false;
+  #hasNamedCluster = false;
   #scheduled = false;
   #closed = false;
   /** Operations that have no result yet. */
@@ -276,7 +277,9 @@ export class OperationStream implements ChannelHandler<SessionRequest> {
       }
       if (!hasResults) break;
       const results = this.#take();
-      channel.send({ results, view: this.#policy.servesProxy ? this.#newView() : undefined });
+      channel.send(
+        this.#policy.servesProxy ? { results, view: this.#newView() } : this.#toClient(results),
+      );
       for (const result of results) this.#host.release?.(result);
       if (this.#held.length > 0) this.#resume();
     }
@@ -305,6 +308,13 @@ export class OperationStream implements ChannelHandler<SessionRequest> {
     this.#isLargeDue = taken.length === count && this.#large.length > 0;
     this.#resultBytes -= bytes;
     return taken;
+  }
+
+  #toClient(results: readonly OperationResult[]): SessionResponse {
+    const clusterId = this.#hasNamedCluster ? undefined : this.#host.view()?.clusterId;
+    if (clusterId === undefined) return { results, view: undefined };
+    this.#hasNamedCluster = true;
+    return { results, view: undefined, clusterId };
   }
 
   /** The view, if this stream hasn't carried it yet, and a request was refused or there was no view for the greeting. */

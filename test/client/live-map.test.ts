@@ -37,6 +37,7 @@ class World {
   #watch: { id: number; next: number } | undefined;
   #underway: Partial<WatchResponse>[] = [];
   #isWithinRevision = false;
+  #cluster = 1;
 
   constructor(seed: number) {
     this.random = new SeededRandom(seed);
@@ -119,6 +120,7 @@ class World {
 
   /** A new, empty cluster takes the place of this one. */
   replace(): void {
+    this.#cluster += 1;
     this.states.length = 1;
     this.#log.length = 0;
     this.historyFrom = 0;
@@ -135,8 +137,14 @@ class World {
     const stream = this.#stream;
     if (stream === undefined || stream.isClosed || this.refusal === 'DEADLINE') return;
     const requests = stream.sent.splice(0);
-    for (const { id, revision } of requests.flatMap(({ start }) => start))
+    for (const { id, revision } of requests.flatMap(({ start }) => start)) {
       this.#watch = { id, next: revision };
+      this.#underway.push({
+        ids: [id],
+        revision: revision - 1,
+        clusterId: Uint8Array.of(this.#cluster),
+      });
+    }
     this.#feed(requests.some(({ progress }) => progress.length > 0));
     for (const part of this.#underway.splice(0, messages)) {
       const message = { ids: [], changes: [], revision: 0, error: undefined, ...part };

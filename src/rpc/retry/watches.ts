@@ -1,3 +1,4 @@
+import { equalBytes, toHex } from '../../base/bytes.js';
 import { type Cancel, type Clock, pause } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
 import { checkedSize, measure } from '../../base/message-check.js';
@@ -13,6 +14,9 @@ import { Backoff } from './backoff.js';
  * Watches that outlive the process that serves them, for a proxy toward nodes and for our client toward proxies. All that is kept for a
  * watch is the first revision that its reader lacks (R24). So a lost stream, a slow reader and a refused token have the same remedy: the
  * watch leaves the stream, and begins again at that revision under a new id. Late messages for the old id are ignored.
+ *
+ * Revisions count only within a cluster, and another one may have taken over the addresses. So a watch is tied to the cluster of its
+ * revisions, and ends at a proxy that names another one. A proxy never changes its cluster, so nodes name none.
  */
 
 /** What one watch tells its reader. */
@@ -71,7 +75,14 @@ export interface ListedWatch {
   readonly clientAddress: string | undefined;
 }
 
+/** The cluster that a client has heard from last, on any stream. */
+export interface LastCluster {
+  id: Uint8Array | undefined;
+}
+
 export interface ResumingWatchesOptions {
+  /** A watch from a given revision is tied to it: the revision comes from an earlier answer. */
+  readonly lastCluster?: LastCluster | undefined;
   readonly clock: Clock;
   readonly random: Random;
   /** Opens a stream to a process that serves watches. Undefined: none is known now; call `connect` when one is. */
@@ -94,6 +105,8 @@ interface Watch {
   isRenewing: boolean;
   /** The first revision that the reader lacks; 0: the watch begins "now", and nobody has said yet when that is. */
   next: number;
+  /** The cluster in which `next` counts; undefined: none is known yet. */
+  clusterId: Uint8Array | undefined;
   /** The id on the present stream; 0: the watch isn't there. */
   id: number;
   /** Monotonic milliseconds since which it is paused because of its reader. */
@@ -132,6 +145,17 @@ function whyUnsendable(start: WatchStart): KeychainError | undefined {
   });
 }
 
+/** COMPACTED, since the remedy is the same, and readers know it. */
+function whyForeign(
+  { clusterId: own, next }: Watch,
+  met: Uint8Array | undefined,
+): KeychainError | undefined {
+  if (own === undefined || met === undefined || own === met || equalBytes(own, met))
+    return undefined;
+  const message = `revision ${next} is of cluster ${toHex(own)}, and the endpoint now serves cluster ${toHex(met)}: read the keys again, and watch from their revision`;
+  return new KeychainError('COMPACTED', message);
+}
+
 /** Many watches on one stream. */
 export class ResumingWatches implements Watching {
   readonly #options: ResumingWatchesOptions;
@@ -148,6 +172,8 @@ export class ResumingWatches implements Watching {
   #cancels: number[] = [];
   #nextId = 1;
   #channel: Channel<WatchRequest> | undefined;
+  /** The cluster that the present stream has named. */
+  #clusterId: Uint8Array | undefined;
   /** The stream that `#ask` waits for. */
   #busy: Channel<WatchRequest> | undefined;
   readonly #backoff = new Backoff();
@@ -189,6 +215,7 @@ export class ResumingWatches implements Watching {
       earlyRefusals: 0,
       isRenewing: false,
       next: start.revision,
+      clusterId: start.revision === 0 ? undefined : this.#options.lastCluster?.id,
       id: 0,
       fullSince: undefined,
       parts: new WholeRevisions(),
@@ -356,7 +383,10 @@ export class ResumingWatches implements Watching {
     this.#ask();
   }
 
-  #heard({ ids, error, ...part }: WatchResponse): void {
+  #heard({ ids, error, clusterId, ...part }: WatchResponse): void {
+    const { lastCluster } = this.#options;
+    this.#clusterId ??= clusterId;
+    if (lastCluster !== undefined && clusterId !== undefined) lastCluster.id = clusterId;
     const refusal = error && fromOperationError(error);
     if (refusal?.status === 'UNAVAILABLE') {
       // The process is about to stop.
@@ -398,6 +428,14 @@ export class ResumingWatches implements Watching {
     const { reader, parts } = watch;
     const next = part.revision + 1;
     this.#backoff.reset();
+    const foreign = whyForeign(watch, this.#clusterId);
+    if (foreign !== undefined) {
+      this.#watches.delete(watch);
+      this.#leave(watch);
+      reader.refuse(foreign);
+      return;
+    }
+    watch.clusterId = this.#clusterId ?? watch.clusterId;
     watch.isAccepted = true;
     if (reader.isFull(part.changes)) {
       // The watch lacks nothing before these changes, so a compaction up to there does not end it.
@@ -441,6 +479,7 @@ export class ResumingWatches implements Watching {
 
   #forget(): void {
     this.#channel = undefined;
+    this.#clusterId = undefined;
     for (const watch of this.#byId.values()) this.#take(watch);
     this.#byId.clear();
     this.#starts.clear();

@@ -11,9 +11,20 @@ export class WatchSender {
   readonly #window: SendWindow;
   /** Watches that were told the same in this turn: they share a message. */
   #told: { readonly ids: number[]; readonly part: WatchPart } | undefined;
+  /** Undefined once the stream has named its cluster. */
+  #clusterId: (() => Uint8Array | undefined) | undefined;
 
-  /** @param onDrain called when everything was sent */
-  constructor(channel: Channel<WatchResponse>, memory: WatchMemory, onDrain: () => void) {
+  /**
+   * @param onDrain called when everything was sent
+   * @param clusterId of a proxy
+   */
+  constructor(
+    channel: Channel<WatchResponse>,
+    memory: WatchMemory,
+    onDrain: () => void,
+    clusterId?: () => Uint8Array | undefined,
+  ) {
+    this.#clusterId = clusterId;
     this.#channel = channel;
     this.#window = new SendWindow(channel, memory, onDrain);
   }
@@ -58,7 +69,9 @@ export class WatchSender {
   }
 
   #write(message: WatchResponse): void {
-    if (!this.#channel.send(message)) {
+    const clusterId = this.#clusterId?.();
+    if (clusterId !== undefined) this.#clusterId = undefined;
+    if (!this.#channel.send(clusterId === undefined ? message : { ...message, clusterId })) {
       // A change that is lost must not go unnoticed.
       const error = new KeychainError('OVERLOADED', 'the messages of this stream are not read');
       this.#channel.close(error.message, error);

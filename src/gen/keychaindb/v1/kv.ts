@@ -514,7 +514,11 @@ export interface WatchResponse {
     | OperationError
     | undefined;
   /** The answer to WatchRequest.progress. */
-  readonly progress?: boolean | undefined;
+  readonly progress?:
+    | boolean
+    | undefined;
+  /** A proxy names its cluster once on each stream, at the latest with the first revision. A watch must not resume in another cluster. */
+  readonly clusterId?: Uint8Array | undefined;
 }
 
 /** A key was put or deleted. A deletion has a key and a revision, and no object. */
@@ -980,7 +984,11 @@ export interface SessionRequest {
 export interface SessionResponse {
   readonly results: readonly OperationResult[];
   /** The view of a node that refused something: views spread with all coordinators dead. */
-  readonly view: View | undefined;
+  readonly view:
+    | View
+    | undefined;
+  /** A proxy names its cluster once on each stream, with the first results after it knows it. Revisions count only within a cluster. */
+  readonly clusterId?: Uint8Array | undefined;
 }
 
 function createBaseServed(): Served {
@@ -4331,7 +4339,7 @@ export const WatchStart: MessageFns<WatchStart> = {
 };
 
 function createBaseWatchResponse(): WatchResponse {
-  return { ids: [], changes: [], revision: 0, error: undefined, progress: undefined };
+  return { ids: [], changes: [], revision: 0, error: undefined, progress: undefined, clusterId: undefined };
 }
 
 export const WatchResponse: MessageFns<WatchResponse> = {
@@ -4354,6 +4362,9 @@ export const WatchResponse: MessageFns<WatchResponse> = {
     }
     if (message.progress !== undefined) {
       writer.bool(40, message.progress);
+    }
+    if (message.clusterId !== undefined) {
+      writer.bytes(50, message.clusterId);
     }
     return writer;
   },
@@ -4419,6 +4430,14 @@ export const WatchResponse: MessageFns<WatchResponse> = {
             }
 
             message.progress = reader.bool();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.clusterId = reader.bytes();
             continue;
           }
         }
@@ -8291,7 +8310,7 @@ export const SessionRequest: MessageFns<SessionRequest> = {
 };
 
 function createBaseSessionResponse(): SessionResponse {
-  return { results: [], view: undefined };
+  return { results: [], view: undefined, clusterId: undefined };
 }
 
 export const SessionResponse: MessageFns<SessionResponse> = {
@@ -8301,6 +8320,9 @@ export const SessionResponse: MessageFns<SessionResponse> = {
     }
     if (message.view !== undefined) {
       View.encode(message.view, writer.fork(18)).join();
+    }
+    if (message.clusterId !== undefined) {
+      writer.bytes(26, message.clusterId);
     }
     return writer;
   },
@@ -8332,6 +8354,14 @@ export const SessionResponse: MessageFns<SessionResponse> = {
             }
 
             message.view = View.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.clusterId = reader.bytes();
             continue;
           }
         }
