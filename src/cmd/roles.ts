@@ -22,7 +22,7 @@ import { type limitFlags, timingOf } from './flags/role-flags.js';
 import { checkOpenAddress, guardsClients } from './flags/tls-flags.js';
 import { archiveOf, beforeFoundingOf } from './host/archive.js';
 import { checkKind, warnIfReadable, witnessDirectory } from './host/directories.js';
-import { keepEtcdOut } from './host/etcd-guard.js';
+import { checkEtcdGuard, keepEtcdOut } from './host/etcd-guard.js';
 import { checkOwner } from './host/file-owner.js';
 import { checkMemory } from './host/heap-limit.js';
 import { type HostOptions, realHost } from './host/host.js';
@@ -71,6 +71,7 @@ async function runServerOnce(flags: ServerFlags, signal: StopSignal): Promise<nu
   await checkOwner(dataDir);
   await checkRestore(dataDir, { restoresAgain: flags.archiveRestore !== undefined });
   await checkKind(dataDir, false);
+  checkEtcdGuard(dataDir);
   const addresses = {
     clients: { '--listen': listen },
     processes: { '--peer-listen': peerListen },
