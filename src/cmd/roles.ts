@@ -231,12 +231,12 @@ function nodeOf(flags: Omit<NodeFlags, 'coordinators'>): NodeConfig {
 }
 
 function proxyOf(
-  flags: Omit<ProxyFlags, 'coordinators'> & Pick<ServerFlags, 'advertiseClientUrls'>,
+  flags: Omit<ProxyFlags, 'coordinators'> & Pick<ServerFlags, 'advertiseClientUrls' | 'jwtKey'>,
 ): ProxyConfig {
   const { listen, cors = [], hostWhitelist = [] } = flags;
   const own = [listen, ...(flags.extraListen ?? []), ...(flags.advertiseClientUrls ?? [])];
   const pages = { origins: cors, hosts: hostWhitelist, own };
-  return { listen, limits: limitsOf(flags), pages, settings: flags };
+  return { listen, limits: limitsOf(flags), pages, settings: flags, jwtKey: flags.jwtKey };
 }
 
 function limitsOf(flags: FlagsOf<typeof limitFlags>): OperationLimits {

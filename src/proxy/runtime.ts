@@ -84,6 +84,7 @@ export interface ProxyOptions {
   readonly limits: OperationLimits;
   /** By default it does. */
   readonly certificateNamesUser?: boolean;
+  readonly jwtKey?: string | undefined;
   readonly enabling?: Enabling | undefined;
   readonly settings: ProxySettings;
   readonly telemetry?: ProxyTelemetry;
@@ -109,7 +110,7 @@ export interface ProxyHandle {
   readonly state: ProxyState;
   /** The newest view, or undefined before the first. */
   readonly view: View | undefined;
-  readonly logins: Pick<Logins, 'watch'>;
+  readonly logins: Pick<Logins, 'watch' | 'useToken'>;
   /** Why clients should go to another proxy, judged by the last answers; '' if there is no reason. */
   readonly trouble: string;
   /** Too few members have served, or one has been out of reach, for longer than a failover takes. The chain is then unlikely to answer. */
@@ -171,6 +172,7 @@ class RunningProxy implements ProxyHandle {
       audit: options.telemetry?.audit,
       meter: options.telemetry?.clients,
       enabling: options.enabling,
+      jwtKey: options.jwtKey,
       namesUsers: options.certificateNamesUser,
       route: (operation, edge, resend, client) => this.#route(operation, edge, resend, client),
     });

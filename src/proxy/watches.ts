@@ -12,7 +12,6 @@ import {
   type ListedWatch,
   type OpenWatch,
   ResumingWatches,
-  type ResumingWatchesOptions,
   type WatchReader,
 } from '../rpc/retry/watches.js';
 import type { Acceptor, ChannelHandler, Dialer } from '../rpc/streams/channel.js';
@@ -31,8 +30,7 @@ export interface WatchesOptions {
   readonly near?: string;
   /** Does that node take watches? */
   readonly nearReady$?: Observable<boolean> | undefined;
-  readonly logins: Pick<Logins, 'watch'>;
-  readonly useToken?: ResumingWatchesOptions['useToken'];
+  readonly logins: Pick<Logins, 'watch' | 'useToken'>;
   readonly clock: Clock;
   readonly random: Random;
   readonly timing: Pick<Timing, 'heartbeatMs' | 'detectionMs'>;
@@ -64,7 +62,9 @@ export class ProxyWatches implements ClientWatches {
     this.#traces = telemetry && new WatchTraces(telemetry, clock);
     const dialer = this.#nodes.dialer(nodes, pings.watch);
     this.#watches = new ResumingWatches({
-      ...{ clock, random, useToken: options.useToken },
+      clock,
+      random,
+      useToken: (token) => options.logins.useToken(token),
       dial: (handler) => {
         const node = this.#nextNode();
         this.#node = node?.id;
@@ -74,7 +74,8 @@ export class ProxyWatches implements ClientWatches {
         this.#lost = this.#node;
       },
     });
-    this.accept = this.#clients.acceptor(acceptWatches(this, clock), pings.watch);
+    const accept = acceptWatches(this, clock, () => this.#view?.clusterId);
+    this.accept = this.#clients.acceptor(accept, pings.watch);
     this.#views = view$.subscribe((view) => this.#seen(view));
     const ready$ = options.nearReady$?.pipe(distinctUntilChanged(), filter(Boolean));
     this.#views.add(ready$?.subscribe(() => this.#nearIsReady()));

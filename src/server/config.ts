@@ -94,6 +94,8 @@ export interface ProxyConfig {
   readonly limits: OperationLimits;
   readonly pages: PageRules;
   readonly settings: ProxySettings;
+  /** The hash of the private key of etcd's `--auth-token jwt` (proxy/login/jwt.ts). */
+  readonly jwtKey?: string | undefined;
   /** The URLs that etcd's member list names for this server. */
   readonly clientUrls?: readonly string[] | undefined;
   /** Set for a worker: the node of its server, which runs in another process. */

@@ -194,7 +194,10 @@ function proxyOf(fake: Backend): ProxyHandle {
       return fake.trouble;
     },
     state: initialState(new Uint8Array(16)),
-    logins: { watch: (watches, start, reader) => watches.open(start, reader) },
+    logins: {
+      watch: (watches, start, reader) => watches.open(start, reader),
+      useToken: () => undefined,
+    },
     close: () => Promise.resolve(),
   };
 }

@@ -37,6 +37,21 @@ async function flagsOf(line: string): Promise<ServerFlags | undefined> {
   return found;
 }
 
+t.test('jwt needs a private key, and has a lifetime of its own', async (t) => {
+  const dir = t.testdir({ a: 'one\nkey\n', copy: 'one\r\nkey', b: 'another', empty: '' });
+  const jwt = (file: string, more = '') =>
+    flagsOf(`${place} --auth-token jwt,sign-method=RS256,priv-key=${join(dir, file)}${more}`);
+  const [a, copy, b] = [await jwt('a'), await jwt('copy'), await jwt('b')];
+  t.equal(a?.jwtKey, copy?.jwtKey);
+  t.not(a?.jwtKey, b?.jwtKey);
+  t.equal(a?.authTokenTtl, 300_000);
+  t.match(await jwt('a', ',ttl=10m --auth-token-ttl 7'), { authTokenTtl: 600_000 });
+  await t.rejects(jwt('none'), /its priv-key .* can't be read/);
+  await t.rejects(jwt('empty'), /its priv-key .* is empty/);
+  await t.rejects(flagsOf(`${place} --auth-token jwt,pub-key=k`), /add priv-key=FILE/);
+  await t.rejects(flagsOf(`${place} --auth-token jws`), /it is simple, or jwt/);
+});
+
 t.test('flags with the same meaning work', async (t) => {
   t.match(await flagsOf(`${place} --initial-cluster-state new`), {
     id: 's1',
@@ -51,7 +66,6 @@ t.test('flags with the same meaning work', async (t) => {
       { listen: 'a:1', extraListen: ['b:1', 'a:3', 'b:3'] },
     ],
     ['--listen-client-urls http://a:1,http://b:1', { listen: 'a:1', extraListen: ['b:1'] }],
-    ['--auth-token jwt,priv-key=k,ttl=10m', { authTokenTtl: 600_000 }],
     [
       '--initial-cluster-state existing --initial-cluster s0=http://a:2,s1=http://b:2',
       { initialClusterState: 'existing' },

@@ -24,7 +24,10 @@ import { view } from '../support/views.js';
 
 const random = { float: () => 0, bytes: (count: number) => new Uint8Array(count) };
 
-const logins: WatchesOptions['logins'] = { watch: (all, start, reader) => all.open(start, reader) };
+const logins: WatchesOptions['logins'] = {
+  watch: (all, start, reader) => all.open(start, reader),
+  useToken: () => undefined,
+};
 
 /** A proxy, and a client with a stream of watches. */
 function startProxy(t: { teardown(work: () => void): void }, near = '') {
@@ -350,11 +353,10 @@ t.test('R29: the token of a paused watch is used until the watch goes on', async
   const watches = new ProxyWatches({
     view$,
     nodes,
-    logins,
+    logins: { ...logins, useToken },
     clock,
     random,
     timing: patient,
-    useToken,
   });
   t.teardown(() => watches.close());
   view$.next(view(1, 'a'));

@@ -13,6 +13,7 @@ import { type Definition, EncodedMessage, type Method, stream, unary } from '../
 import { type ResponseKind, smallMessageBytes } from '../../rpc/response-budget.js';
 import type { ClientWatches } from '../../rpc/retry/watches.js';
 import type { Acceptor, Channel, ChannelHandler } from '../../rpc/streams/channel.js';
+import { asOf } from '../../rpc/token-as-of.js';
 import type { Metrics } from '../../telemetry/metrics.js';
 import { authTranslations } from './auth.js';
 import { EtcdCall, type EtcdContext, type Translation, translation } from './call.js';
@@ -49,6 +50,7 @@ export function etcdMethods(context: EtcdContext, options: EtcdOptions): readonl
   // Each request of a stream has a deadline of its own.
   const begin = (token?: string): EtcdCall => new EtcdCall(context, token);
   const { clock, settings } = context;
+  const beginLong = (token?: string): EtcdCall => begin(asOf(token, clock.wall()));
   const leader = new LeaderCheck(clock, begin);
   const led =
     <Response, Request>(accept: Acceptor<Response, Request>) =>
@@ -73,7 +75,7 @@ export function etcdMethods(context: EtcdContext, options: EtcdOptions): readonl
     streamMethod(
       { ...WatchService.watch, responsePieces: watchResponsePieces },
       (call, channel) => {
-        const previousValues = previousValuesFor(context, call, channel.token);
+        const previousValues = previousValuesFor(context, call, asOf(channel.token, clock.wall()));
         const accept = acceptWatches({ watches, clock, begin, settings, previousValues });
         return led(accept)(call, channel);
       },
@@ -82,7 +84,7 @@ export function etcdMethods(context: EtcdContext, options: EtcdOptions): readonl
       const renewal = (token?: string): EtcdCall => new EtcdCall(context, token, undefined, call);
       return led(acceptKeepAlives(renewal, clock))(call, channel);
     }),
-    streamMethod(MaintenanceService.snapshot, led(acceptSnapshots(begin, save))),
+    streamMethod(MaintenanceService.snapshot, led(acceptSnapshots(beginLong, save))),
     streamMethod(ElectionService.observe, led(acceptObservers(begin, watches))),
   ];
   callMetrics(

@@ -85,11 +85,24 @@ function retention(value: string, all: ReadonlyMap<string, string>): Verdict {
     : { ignored: 'in revision mode it is a number of revisions' };
 }
 
-/** Our tokens are always signed, so only the lifetime of etcd's `jwt` matters. */
+/** The value of an option of `--auth-token jwt,NAME=VALUE,…`. Undefined: there is none, or it is empty. */
+export function jwtOption(value: string, name: 'priv-key' | 'ttl'): string | undefined {
+  const [kind, ...options] = value.split(',');
+  const option = options.find((each) => each.startsWith(`${name}=`));
+  return (kind === 'jwt' && option?.slice(name.length + 1)) || undefined;
+}
+
+/** etcd-flags.ts reads the key. As in etcd, a `jwt` lives five minutes by default. */
 function tokens(value: string): Verdict {
-  const ttl = /(?:^|,)ttl=([^,]+)/.exec(value)?.[1];
-  if (ttl !== undefined) return atMostAYear('--auth-token-ttl', ttl, 's');
-  return { ignored: 'tokens are always signed; --auth-token-ttl sets their time' };
+  const [kind] = value.split(',');
+  if (kind === 'simple') return [];
+  if (kind !== 'jwt') return { refused: 'it is simple, or jwt with its options' };
+  if (jwtOption(value, 'priv-key') === undefined)
+    return {
+      refused:
+        'without priv-key etcd only verifies tokens that others have signed, and KeychainDB takes only its own: add priv-key=FILE, which allows logins by password',
+    };
+  return atMostAYear('--auth-token-ttl', jwtOption(value, 'ttl') ?? '5m', 's');
 }
 
 function gatewayOff(value: string): Verdict {
@@ -110,7 +123,7 @@ const rules: readonly (readonly [names: RegExp, rule: Rule])[] = [
   ],
   // etcd-config-file.ts has read it.
   [/^config-file$/, () => []],
-  [/^auth-token$/, unless('simple', tokens)],
+  [/^auth-token$/, tokens],
 
   [/^discovery(-srv|-endpoints|-token)?$/, refused('name the servers in --cluster')],
   [/^proxy$/, unless('off', refused('use `keychaindb proxy`'))],

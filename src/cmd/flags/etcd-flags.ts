@@ -1,10 +1,12 @@
-import { existsSync } from 'node:fs';
+import { hash } from 'node:crypto';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Command, Option } from 'commander';
 import {
   type EtcdSetting,
   isEtcdSwitch,
   isSharedFlag,
+  jwtOption,
   ruleFor,
   type Verdict,
   verdictOnShared,
@@ -54,9 +56,26 @@ export function acceptEtcdFlags(command: Command): void {
     setEtcdDefaults(command, valuesOf(settings).get('name') || 'default');
     const last = [...new Map(settings.map((each) => [each.name, each])).values()];
     const others = items.filter((item) => typeof item === 'string');
-    return parseOptions([...translate(command, last), ...others]);
+    const keyFile = jwtOption(valuesOf(last).get('auth-token') ?? '', 'priv-key');
+    if (keyFile !== undefined) command.setOptionValue('jwtKey', hashOfKey(command, keyFile));
+    // As in etcd, this flag is only for simple tokens.
+    const counting = last.filter(({ name }) => keyFile === undefined || name !== 'auth-token-ttl');
+    return parseOptions([...translate(command, counting), ...others]);
   };
   command.hook('preAction', () => refuseEtcdData(command));
+}
+
+/** The file is read once, so that a worker that starts later has the same key. */
+function hashOfKey(command: Command, file: string): string {
+  let why = 'is empty';
+  try {
+    // Copies of one key may differ in their line breaks.
+    const key = readFileSync(file, 'latin1').replace(/\r?\n/g, '');
+    if (key !== '') return hash('sha256', key);
+  } catch (error) {
+    why = `can't be read: ${(error as Error).message}`;
+  }
+  return command.error(`error: etcd's --auth-token: its priv-key ${file} ${why}`);
 }
 
 function valuesOf(settings: readonly EtcdSetting[]): ReadonlyMap<string, string> {

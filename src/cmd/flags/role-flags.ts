@@ -446,7 +446,10 @@ export const demoFlags = {
 } as const;
 
 export type TelemetryFlags = FlagsOf<typeof telemetryFlags>;
-export type ServerFlags = FlagsOf<typeof serverFlags>;
+export type ServerFlags = FlagsOf<typeof serverFlags> & {
+  /** From etcd's `--auth-token`; as in `ProxyConfig`. */
+  readonly jwtKey?: string;
+};
 export type CoordinatorFlags = FlagsOf<typeof coordinatorFlags>;
 export type NodeFlags = FlagsOf<typeof nodeFlags>;
 export type ProxyFlags = FlagsOf<typeof proxyFlags>;

@@ -54,6 +54,18 @@ export function readToken(
 
 const form = /^(([\w-]+)\.(\d{1,15})\.(\d{1,15}))\.([\w-]{43})$/;
 
+export interface TokenParts extends Pick<Ticket, 'expiresAt'> {
+  /** The text that is signed. */
+  readonly content: string;
+  readonly signature: string;
+}
+
+/** Nothing is checked. Undefined: the text has not the form of a token. */
+export function partsOfToken(token: string): TokenParts | undefined {
+  const [, content, , , expiresAt, signature = ''] = form.exec(token) ?? [];
+  return content === undefined ? undefined : { content, signature, expiresAt: Number(expiresAt) };
+}
+
 const mendedByLogin: ReadonlySet<string> = new Set([
   'LOGIN_NEEDED',
   'TOKEN_INVALID',

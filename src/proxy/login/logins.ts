@@ -1,3 +1,4 @@
+import { noBytes } from '../../base/bytes.js';
 import type { Clock } from '../../base/clock.js';
 import { deadlineMsDefault } from '../../base/limits.js';
 import type { Random } from '../../base/random.js';
@@ -9,6 +10,7 @@ import type {
 } from '../../gen/keychaindb/v1/kv.js';
 import { isMendedByLogin } from '../../model/auth/token.js';
 import { whyNotCertified } from '../../model/operations/login.js';
+import { askedOf } from '../../model/operations/lookup.js';
 import { type Call, type Connection, callerWaits } from '../../rpc/call.js';
 import { certifiedUser } from '../../rpc/certified-user.js';
 import type { Edge } from '../../rpc/operations.js';
@@ -16,6 +18,7 @@ import type { OpenWatch, ResumingWatches, WatchReader } from '../../rpc/retry/wa
 import { errorResult } from '../../rpc/streams/operation-error.js';
 import type { Audit } from './audit.js';
 import { CertifiedUsers, type CertifiedUsersOptions, isOfNobody } from './certified-users.js';
+import { ClientTokens } from './jwt.js';
 import { hasSecret, Secrets } from './secrets.js';
 
 /**
@@ -45,6 +48,8 @@ export interface LoginsOptions extends Pick<CertifiedUsersOptions, 'namesUsers'>
   readonly clock: Clock;
   readonly random: Random;
   readonly audit: Audit | undefined;
+  /** As in `ProxyConfig`. */
+  readonly jwtKey?: string | undefined;
   readonly meter?: LoginsMeter | undefined;
   /** Surrounds each `auth enable`. */
   readonly enabling?: Enabling | undefined;
@@ -62,10 +67,12 @@ export class Logins {
   readonly #options: LoginsOptions;
   readonly #secrets: Secrets;
   readonly #users: CertifiedUsers;
+  readonly #tokens: ClientTokens;
 
   constructor(options: LoginsOptions) {
     const { clock, random, audit, route, namesUsers } = options;
     this.#options = options;
+    this.#tokens = new ClientTokens(options.jwtKey);
     this.#secrets = new Secrets({
       clock,
       random,
@@ -84,14 +91,23 @@ export class Logins {
     return Promise.resolve(errorResult(asked.id, claimed));
   }
 
-  /** The operation with the token that the user of its certificate has here so far. */
+  /** The operation with the token that a node takes: the caller's own, or the one that the user of its certificate has here so far. */
   withToken(asked: Operation): Operation {
     const user = certifiedUser(asked.token);
-    return user === undefined ? asked : { ...asked, token: this.#users.tokenOf(user) };
+    const { clock } = this.#options;
+    const token =
+      user === undefined ? this.#tokens.forNode(asked.token, clock) : this.#users.tokenOf(user);
+    return token === asked.token ? asked : { ...asked, token };
+  }
+
+  /** Prolongs the token that an open watch has sent to its node (R29). */
+  useToken(token: string): void {
+    const operation = askedOf('getAuth', { local: true, summary: true });
+    void this.#options.route({ id: 0, timeoutMs: 0, trace: noBytes, operation, token }, 'grpc');
   }
 
   watch(watches: Pick<ResumingWatches, 'open'>, start: WatchStart, reader: WatchReader): OpenWatch {
-    const { audit, meter } = this.#options;
+    const { audit, meter, clock } = this.#options;
     const audited: WatchReader = {
       clientAddress: reader.clientAddress,
       isFull: (changes) => reader.isFull(changes),
@@ -105,7 +121,8 @@ export class Logins {
       },
     };
     const user = certifiedUser(start.token);
-    if (user === undefined) return watches.open(start, audited);
+    if (user === undefined)
+      return watches.open({ ...start, token: this.#tokens.forNode(start.token, clock) }, audited);
     return watches.open(start, audited, {
       token: () => this.#users.tokenOf(user),
       renewToken: async (refusal, refused) => {
@@ -129,14 +146,17 @@ export class Logins {
     const result = await (isEnable && enabling ? enabling(asked, run) : run());
     const now = clock.monotonic();
     if (call !== undefined) meter?.answered(call, asked, result.result, now - beganAt, now);
-    return result;
+    if (result.result?.$case !== 'login') return result;
+    const { value } = result.result;
+    const token = this.#tokens.forClient(value.token);
+    return { ...result, result: { $case: 'login', value: { ...value, token } } };
   }
 
   #asCaller(asked: Operation, edge: Edge, client?: Connection): Promise<OperationResult> {
     const { clock, route } = this.#options;
     const user = certifiedUser(asked.token);
-    if (user === undefined) return route(asked, edge, undefined, client);
     const sent = this.withToken(asked);
+    if (user === undefined) return route(sent, edge, undefined, client);
     const beganAt = clock.monotonic();
     const resend: Resend = (result) =>
       isOfNobody(result) ? this.#users.named(user, sent, beganAt, result) : undefined;

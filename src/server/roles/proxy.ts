@@ -22,7 +22,6 @@ import { reflectionMethods } from '../../api/reflection.js';
 import { proxyChecks, restRoutes } from '../../api/rest/routes.js';
 import { kvMethods, relayedMethods } from '../../api/service.js';
 import { storedStatus } from '../../api/status/stored.js';
-import { noBytes } from '../../base/bytes.js';
 import { every } from '../../base/clock.js';
 import { deadlineMsMax } from '../../base/limits.js';
 import type { ProxySettings } from '../../base/settings.js';
@@ -33,9 +32,8 @@ import {
   type ChainStatusResponse,
   CoordinatorService,
 } from '../../gen/keychaindb/v1/coordinator.js';
-import { KVService, type Operation } from '../../gen/keychaindb/v1/kv.js';
+import { KVService } from '../../gen/keychaindb/v1/kv.js';
 import { type DescribeResponse, ServerService } from '../../gen/keychaindb/v1/server.js';
-import { askedOf } from '../../model/operations/lookup.js';
 import { everyoneIn, nodesOf } from '../../model/view.js';
 import type { Listener } from '../../net/http/endpoint.js';
 import { firstFailure, type HealthCheck } from '../../net/http/health.js';
@@ -89,14 +87,6 @@ export interface RolesHere extends CheckedRoles {
 
 /** Milliseconds between two requests for the coordinators' addresses, and the time for an answer: coordinators come and go. */
 const coordinatorsMs = 1_000;
-
-/** The cheapest operation that prolongs a token. */
-const tokenUse: Operation = {
-  id: 0,
-  timeoutMs: 0,
-  trace: noBytes,
-  operation: askedOf('getAuth', { local: true, summary: true }),
-};
 
 /** A proxy, which knows the chain and the coordinators, and offers both APIs to clients. */
 export class ProxyRole {
@@ -170,6 +160,7 @@ export class ProxyRole {
       strangers$: here === undefined ? strangersOf(host) : undefined,
       limits: plan.limits,
       settings: plan.settings,
+      jwtKey: plan.jwtKey,
       certificateNamesUser: certificateNamesUser(host.clientAuth),
       enabling: closing(host, near !== undefined, () => this.proxy.view),
       telemetry,
@@ -181,7 +172,6 @@ export class ProxyRole {
       view$,
       nodes: network.dialer(KVService.watch),
       logins,
-      useToken: (token) => void this.proxy.execute({ ...tokenUse, token }),
       clock,
       timing,
       random,
