@@ -25,8 +25,13 @@ import type { Logger } from '../telemetry/log.js';
 import type { CoordinatorEvent, CoordinatorInput } from './detector/core.js';
 import type { RegistryState } from './registry/registry-state.js';
 import type { RegistryMachine } from './registry-machine.js';
-import type { CoordinatorHandle } from './runtime.js';
-import { auditMembers, CoordinatorTracing, processesOf, type TracingOptions } from './telemetry.js';
+import {
+  auditMembers,
+  CoordinatorTracing,
+  type ObservedCoordinator,
+  processesOf,
+  type TracingOptions,
+} from './telemetry.js';
 
 /** The parts of the process that follow its coordinator. */
 export interface CoordinatorFollowers extends TracingOptions {
@@ -44,7 +49,7 @@ interface Sources {
 
 export function logPipelines(
   { raft, registry, clock }: Sources,
-  coordinator: CoordinatorHandle,
+  coordinator: ObservedCoordinator,
   followers: CoordinatorFollowers,
 ): readonly Observable<unknown>[] {
   const { status$ } = raft;

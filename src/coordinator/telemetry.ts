@@ -1,5 +1,12 @@
+import type { Observable } from 'rxjs';
 import { toHex } from '../base/bytes.js';
-import type { Member, MemberState, View } from '../gen/keychaindb/v1/coordinator.js';
+import type {
+  Eviction,
+  Member,
+  MemberState,
+  NodeStatus,
+  View,
+} from '../gen/keychaindb/v1/coordinator.js';
 import type { RaftGroup } from '../gen/keychaindb/v1/log.js';
 import { isServing, isShort, nodesOf } from '../model/view.js';
 import { proposalsMax, uncommittedBytesMax } from '../raft/limits.js';
@@ -18,7 +25,17 @@ import {
   describeEviction,
   stateName,
 } from '../telemetry/view-spans.js';
-import type { CoordinatorHandle } from './runtime.js';
+
+/** What traces and metrics read of a coordinator. */
+export interface ObservedCoordinator {
+  readonly view$: Observable<View>;
+  readonly view: View | undefined;
+  readonly evicted: Map<string, number>;
+  readonly proposingForMs: number | undefined;
+  evictionsOf(view: View): readonly Eviction[];
+  shownView(): View;
+  nodes(): readonly NodeStatus[];
+}
 
 export interface TracingOptions {
   /** Names the coordinator in its spans. */
@@ -35,7 +52,7 @@ const joinersMax = 64;
 /** Records views, joins and elections as traces and in the log. */
 export class CoordinatorTracing {
   readonly #raft: RaftMember;
-  readonly #coordinator: CoordinatorHandle;
+  readonly #coordinator: ObservedCoordinator;
   readonly #options: TracingOptions;
   readonly #joins = new Joins();
   /** The end of the Raft log at the start: an earlier process has reported the changes up to here. */
@@ -45,7 +62,7 @@ export class CoordinatorTracing {
   #status: RaftStatus | undefined;
   #electionFromUs = 0;
 
-  constructor(raft: RaftMember, coordinator: CoordinatorHandle, options: TracingOptions) {
+  constructor(raft: RaftMember, coordinator: ObservedCoordinator, options: TracingOptions) {
     this.#raft = raft;
     this.#coordinator = coordinator;
     this.#options = options;
@@ -224,7 +241,7 @@ const ofRaft: MetricTable<RaftStatus> = {
   raft_members: ['Coordinators in the group.', (s) => s.group.members.length],
 };
 
-const ofChain: MetricTable<CoordinatorHandle> = {
+const ofChain: MetricTable<ObservedCoordinator> = {
   view_epoch: ['The epoch of the newest view.', (c) => c.view?.epoch ?? 0],
   min_copies: [
     'The members that must serve before a write is taken.',
@@ -272,7 +289,7 @@ const ofVoters: MetricTable<{ readonly raft: RaftStatus; readonly view: View | u
 export function coordinatorMetrics(
   metrics: Metrics,
   raft: RaftHandle,
-  coordinator: CoordinatorHandle,
+  coordinator: ObservedCoordinator,
   meter: RequestMeter,
 ): void {
   metrics.requests(meter);
