@@ -138,7 +138,7 @@ export class Archiver {
     const parts = { ...this.#config, node, log: store.log, memory, roster, clock, random, failed };
     const standby = new Standby(parts, this.#ask);
     const held = new HeldHistory(node);
-    this.#following = { parts, standby, held, cancel: every(clock, tickMs, () => this.#tick()) };
+    this.#following = { parts, standby, held, cancel: every(clock, tickMs, () => this.tick()) };
     node.versions.holds.ofArchive = () => {
       const needed = this.#neededRevision(parts, standby);
       // Entries that change no key share the revision of the one before.
@@ -149,7 +149,7 @@ export class Archiver {
   /** Call this before the incarnation closes. `flushes`: the process is stopping. */
   async release({ flushes }: { readonly flushes: boolean }): Promise<void> {
     if (flushes) {
-      this.#tick();
+      this.tick();
       // The flush rejects if another node takes over, which then ships the rest.
       await this.#shipper?.flush(flushMs).catch(() => undefined);
       if (this.#shipper?.status.lagMs)
@@ -162,7 +162,8 @@ export class Archiver {
     await Promise.all([this.#stopped, standby?.loops.stop()]);
   }
 
-  #tick(): void {
+  /** Also call this when the node begins to serve: a new timeline must begin before the first write, or the archive lacks that one. */
+  tick(): void {
     if (this.#following === undefined) return;
     const { parts, standby, held } = this.#following;
     held.tick();

@@ -381,6 +381,7 @@ export class NodeRole {
       released$,
       readinessChanged: ({ type }) => {
         this.serving$.next(this.isReady);
+        if (type === 'Activated') this.#archiver.tick();
         if (type === 'ReplicaCaughtUp' || (type === 'Activated' && this.isServing))
           void this.#syncCommits();
         // A full member stops following when it joins.
