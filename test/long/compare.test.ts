@@ -8,7 +8,6 @@ import { until } from '../../tools/lab/base/until.js';
 import type { Lab } from '../../tools/lab/processes/cluster.js';
 import { differencesFromReplay } from '../../tools/lab/processes/inspect.js';
 import { Load } from '../../tools/lab/processes/load.js';
-import { Recorder } from '../../tools/lab/processes/recorder.js';
 import { alter, type Change, change, flip } from '../support/changed-records.js';
 import { startLab } from '../support/labs.js';
 import { refusal } from '../support/refusal.js';
@@ -76,12 +75,10 @@ async function servesAnother(lab: Lab, before: string): Promise<void> {
 
 t.test('amid steady writes every pass finds equal states', async (t) => {
   const lab = await started('50ms');
-  const recorder = new Recorder();
   const load = new Load({
     clients: [lab.client({ timeoutMs: 20_000 })],
     readsPerSecond: 50,
     writesPerSecond: 100,
-    recorder,
   });
   await load.prepare();
   const storesOf = (view: View): readonly string[] => all.map((id) => storeIn(view, id));

@@ -1,7 +1,6 @@
 import tap from 'tap';
 import { MemberState } from '../../src/gen/keychaindb/v1/coordinator.js';
 import { until } from '../../tools/lab/base/until.js';
-import { checkHistory } from '../../tools/lab/history/linearizability.js';
 import { Lab, servingIds } from '../../tools/lab/processes/cluster.js';
 import { differencesFromReplay } from '../../tools/lab/processes/inspect.js';
 import { Load } from '../../tools/lab/processes/load.js';
@@ -14,8 +13,8 @@ const all = ['node-1', 'node-2', 'node-3'];
 const lab = await Lab.start();
 tap.teardown(() => lab.stop());
 
-async function loaded(t: Pick<typeof tap, 'comment' | 'match' | 'same'>, prefix: string) {
-  const recorder = new Recorder();
+async function loaded(t: Pick<typeof tap, 'comment' | 'same'>, prefix: string) {
+  const recorder = new Recorder(lab.client());
   const client = lab.client();
   const rates = { readsPerSecond: 200, writesPerSecond: 100 };
   const load = new Load({ clients: [client], ...rates, recorder, prefix });
@@ -24,7 +23,7 @@ async function loaded(t: Pick<typeof tap, 'comment' | 'match' | 'same'>, prefix:
   const failures = async () => {
     const { failedReads, failedWrites, staleReads, ...gaps } = await load.stop();
     t.comment(JSON.stringify(gaps));
-    t.match(checkHistory(recorder.operations), { ok: true });
+    t.same((await recorder.check()).slice(0, 3), []);
     t.same(await differencesFromReplay(lab), []);
     return [...failedReads, ...failedWrites, ...staleReads];
   };

@@ -1,5 +1,4 @@
 import type { Test } from 'tap';
-import { checkHistory } from '../../tools/lab/history/linearizability.js';
 import type { Lab } from '../../tools/lab/processes/cluster.js';
 import { differencesFromReplay } from '../../tools/lab/processes/inspect.js';
 import { Load, type LoadOptions } from '../../tools/lab/processes/load.js';
@@ -13,7 +12,7 @@ export async function startLoad(
   lab: Lab,
   options: Omit<LoadOptions, 'clients' | 'recorder'>,
 ): Promise<(t: Test) => Promise<void>> {
-  const recorder = new Recorder();
+  const recorder = new Recorder(lab.client());
   // On a busy machine an election and an eviction together may outlast the default deadline.
   const load = new Load({ clients: [lab.client({ timeoutMs: 20_000 })], recorder, ...options });
   await load.prepare();
@@ -23,7 +22,7 @@ export async function startLoad(
     t.same(report.failedReads, []);
     t.same(report.failedWrites, []);
     t.same(report.staleReads, []);
-    t.match(checkHistory(recorder.operations), { ok: true });
+    t.same((await recorder.check()).slice(0, 3), []);
     t.same(await differencesFromReplay(lab), []);
   };
 }

@@ -1,11 +1,11 @@
 import { KeychainError } from '../../../src/client/client.js';
 import { SeededRandom } from '../base/seeded-random.js';
-import type { Found, Recorder, Written } from './recorder.js';
+import type { Found, Recorder } from './recorder.js';
 
 /** The part of a client that a load uses. */
 export interface Store {
   get(key: string): Promise<Found | undefined>;
-  put(key: string, value: string): Promise<Written>;
+  put(key: string, value: string): Promise<{ readonly revision: number }>;
 }
 
 export interface LoadOptions {
@@ -17,7 +17,7 @@ export interface LoadOptions {
   readonly keys?: number;
   readonly valueBytes?: number;
   readonly prefix?: string;
-  /** Records every operation, for a check of the history. */
+  /** Records every operation, for a check of the history. The keys then lie under its prefix. */
   readonly recorder?: Recorder;
 }
 
@@ -68,7 +68,7 @@ export class Load {
     this.#options = options;
     this.#padding = 'x'.repeat(Math.max(0, (options.valueBytes ?? 100) - 12));
     this.#registers = Array.from({ length: options.keys ?? 200 }, (_, index) => ({
-      key: `${options.prefix ?? 'load'}/${index}`,
+      key: `${options.recorder?.prefix ?? ''}${options.prefix ?? 'load'}/${index}`,
       issued: 0,
       floor: 0,
       writing: false,
@@ -162,15 +162,13 @@ export class Load {
   #put(key: string, value: string): Promise<unknown> {
     const { recorder } = this.#options;
     const ask = () => this.#client().put(key, value);
-    return recorder === undefined
-      ? ask()
-      : recorder.inTurn((process_) => process_.put(key, value, ask));
+    return recorder === undefined ? ask() : recorder.put('load', key, value, ask);
   }
 
   #get(key: string): Promise<Found | undefined> {
     const { recorder } = this.#options;
     const ask = () => this.#client().get(key);
-    return recorder === undefined ? ask() : recorder.inTurn((process_) => process_.read(key, ask));
+    return recorder === undefined ? ask() : recorder.get('load', key, ask);
   }
 
   async #write(register: Register): Promise<void> {

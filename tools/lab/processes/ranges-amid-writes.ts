@@ -2,11 +2,11 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { type KeychainClient, KeychainError } from '../../../src/client/client.js';
 import type { Transaction } from '../../../src/model/operations/transaction.js';
 import type { SeededRandom } from '../base/seeded-random.js';
-import { checkRevisions, type Finding } from '../revisions/check.js';
-import { type ListedObject, noResult } from '../revisions/operation.js';
+import type { Finding } from '../revisions/check.js';
+import type { ListedObject, WriteAnswer } from '../revisions/operation.js';
 import { stepResults } from '../revisions/record.js';
 import type { Lab } from './cluster.js';
-import { logOf, RevisionRecorder } from './revision-recorder.js';
+import { Recorder } from './recorder.js';
 
 export interface RangesOptions {
   readonly lab: Lab;
@@ -38,12 +38,12 @@ const timeoutMs = 10_000;
 const restMs = 20;
 
 /**
- * Reads ranges while other clients write, then compares each of them with the state at its revision, which the log
- * of a node tells. Half of the keys are accounts: transactions move amounts between them.
+ * Reads ranges while other clients write, then compares each of them with the state at its revision.
+ * Half of the keys are accounts: transactions move amounts between them.
  */
 export class RangesAmidWrites {
   readonly #options: RangesOptions;
-  readonly #recorder = new RevisionRecorder();
+  readonly #recorder: Recorder;
   readonly #ranges = new Map<number, number>();
   #failedRanges = 0;
   #answeredWrites = 0;
@@ -54,6 +54,7 @@ export class RangesAmidWrites {
 
   constructor(options: RangesOptions) {
     this.#options = options;
+    this.#recorder = new Recorder(options.lab.client(), allKeys);
   }
 
   async #fill(): Promise<void> {
@@ -123,24 +124,21 @@ export class RangesAmidWrites {
         const success = [note, second].map((key) => ({ put: key, value }));
         await this.#txn(name, client, { success });
       } else if (kind === 'delete') {
-        await this.#recorder.write(name, { success: [{ delete: note }] }, async () => {
-          const { revision, existed } = await client.delete(note);
-          return { revision, results: [{ ...noResult, existed }] };
-        });
+        await this.#recorder.delete(name, note, () => client.delete(note)).catch(tolerate);
       } else {
-        const transaction = { success: [{ put: note, value }] };
-        await this.#recorder.write(name, transaction, () => client.put(note, value));
+        await this.#recorder.put(name, note, value, () => client.put(note, value)).catch(tolerate);
       }
       await pause(random.between(0, 10));
     }
   }
 
   async #txn(name: string, client: KeychainClient, transaction: Transaction): Promise<void> {
-    const answer = await this.#recorder.write(name, transaction, async () => {
+    const ask = async (): Promise<WriteAnswer> => {
       const { revision, succeeded, results } = await client.txn(transaction);
+      this.#answeredWrites += 1;
       return { revision, succeeded, results: stepResults(results) };
-    });
-    if (answer !== undefined) this.#answeredWrites += 1;
+    };
+    await this.#recorder.write(name, transaction, ask).catch(tolerate);
   }
 
   /** Reads through the proxies, and at each node by name. */
@@ -159,7 +157,7 @@ export class RangesAmidWrites {
         this.#ranges.set(size, (this.#ranges.get(size) ?? 0) + 1);
         if (sumOfAccounts(entries) !== 0) this.#unbalanced += 1;
       } catch (error) {
-        if (!(error instanceof KeychainError)) throw error;
+        tolerate(error);
         // The node is dead, or left the chain between two pages.
         this.#failedRanges += 1;
       }
@@ -170,20 +168,20 @@ export class RangesAmidWrites {
   async stop(): Promise<RangesReport> {
     this.#isOver = true;
     await this.#clients;
-    const { lab, say } = this.#options;
-    const { operations } = this.#recorder;
-    const [witness] = lab.of('node');
-    const log = await logOf(witness?.dataDir ?? '');
-    say(`${operations.length} operations are compared with ${log.length} entries`);
     return {
       ranges: this.#ranges,
       pages: [...this.#recorder.pages.values()].reduce((sum, count) => sum + count, 0),
       failedRanges: this.#failedRanges,
       answeredWrites: this.#answeredWrites,
-      findings: checkRevisions(operations, log, allKeys),
+      findings: await this.#recorder.check(),
       unbalanced: this.#unbalanced,
     };
   }
+}
+
+/** A request may fail during a fault. Any other error is a defect of the load. */
+function tolerate(error: unknown): void {
+  if (!(error instanceof KeychainError)) throw error;
 }
 
 const readerOf = (size: number): string => `reader-${size}`;

@@ -1,135 +1,198 @@
-import { type GetResponse, KeychainError } from '../../../src/client/client.js';
-import type { HistoryOperation } from '../history/operation.js';
+/*
+ * Records the requests of clients and their answers, for the checker in `../revisions`. A watch supplies the order of the writes, so
+ * the check needs no node that has kept its log. The watch only proposes that order: the recorded writes must explain each change, so a
+ * wrong watch cannot make a wrong history pass.
+ */
+import { setTimeout } from 'node:timers/promises';
+import { noBytes, toMapKey } from '../../../src/base/bytes.js';
+import {
+  type GetResponse,
+  type KeychainClient,
+  KeychainError,
+} from '../../../src/client/client.js';
+import type { RangeOptions, Watch } from '../../../src/client/keychain-client.js';
+import type { Transaction } from '../../../src/model/operations/transaction.js';
+import { checkRevisions, type Finding } from '../revisions/check.js';
+import type { LogEntry, LoggedWrite } from '../revisions/log-entry.js';
+import {
+  type ListedObject,
+  noResult,
+  type PageOperation,
+  type RevisionOperation,
+  type WriteAnswer,
+} from '../revisions/operation.js';
+import { foundObject, listedObject, pageOperation } from '../revisions/record.js';
+import { isSameObject } from '../revisions/states.js';
 
-export type Found = Pick<GetResponse, 'value' | 'revision' | 'served'>;
+export type Found = Pick<
+  GetResponse,
+  'value' | 'revision' | 'createRevision' | 'version' | 'served'
+>;
 
-export interface Written {
-  readonly revision: number;
-  /** Of a deletion: was there a key? */
-  readonly existed?: boolean;
+/** One range, all pages of it; `limit` and `timeoutMs` are those of a page. */
+export interface RangeRead extends Pick<RangeOptions, 'limit' | 'node' | 'timeoutMs'> {
+  readonly prefix: string;
 }
 
-/** Records the requests of clients and their answers, as a history to be checked. */
+/** Milliseconds for the last write, and again for the watch to show it. */
+const endMs = 120_000;
+/** Stands for a revision that changed only keys outside the prefix. */
+const foreignWrites: readonly LoggedWrite[] = [{ key: '', value: '' }];
+let recorders = 0;
+
+/** Each request rejects with the error of its client. */
 export class Recorder {
-  readonly operations: HistoryOperation[] = [];
-  /** Writes that may have been applied, or not. */
-  unknownOutcomes = 0;
-  /** Writes that were certainly not applied: they are not in the history. */
-  refusedWrites = 0;
-  /** Reads without an answer: they say nothing, and are not in the history. */
-  failedReads = 0;
-  /** Milliseconds of the longest operation, answered or not. */
+  /** Of all recorded keys. They must not exist before, and no other client may write them. */
+  readonly prefix: string;
+  readonly operations: RevisionOperation[] = [];
+  /** By client: pages of ranges. */
+  readonly pages = new Map<string, number>();
+  /** By verb and reason: the requests that failed. */
+  readonly failures = new Map<string, number>();
+  /** Milliseconds of the longest request, answered or not. */
   longestMs = 0;
-  /** Number of failures by operation and reason. */
-  readonly reasons = new Map<string, number>();
-  readonly #idle: RecordedProcess[] = [];
-  #made = 0;
+  readonly #client: Pick<KeychainClient, 'watch' | 'put'>;
+  readonly #watch: Watch;
+  readonly #log: Promise<readonly LogEntry[]>;
+  readonly #endKey: string;
+  /** The newest object of each key that a range showed: most ranges show the same, so they share it. */
+  readonly #shown = new Map<string, ListedObject>();
 
-  process(name: string): RecordedProcess {
-    return new RecordedProcess(this, name);
+  constructor(client: Pick<KeychainClient, 'watch' | 'put'>, prefix = `recorded/${++recorders}/`) {
+    this.prefix = prefix;
+    this.#client = client;
+    this.#endKey = `${prefix}end`;
+    this.#watch = client.watch({ prefix, gather: true, timeoutMs: endMs });
+    this.#log = logThrough(this.#endKey, this.#watch);
+    // `check` rejects with the error of the watch.
+    this.#log.catch(() => undefined);
   }
 
-  took(since: number): void {
-    this.longestMs = Math.max(this.longestMs, Math.round(performance.now() - since));
+  /** Ends the recording. The clients must have stopped, and the cluster must take writes. */
+  async check(): Promise<readonly Finding[]> {
+    const key = this.#endKey;
+    await this.put('recorder', key, '', () => this.#client.put(key, '', { timeoutMs: endMs }));
+    const log = await Promise.race([this.#log, setTimeout(endMs, undefined, { ref: false })]);
+    if (log === undefined) throw new Error(`the watch has not shown ${key} within ${endMs} ms`);
+    return checkRevisions(this.operations, log, this.prefix);
   }
 
-  failed(operation: string, error: unknown): void {
-    const reason = `${operation} ${error instanceof KeychainError ? error.reason : String(error)}`;
-    this.reasons.set(reason, (this.reasons.get(reason) ?? 0) + 1);
+  async get(
+    client: string,
+    key: string,
+    ask: () => Promise<Found | undefined>,
+  ): Promise<Found | undefined> {
+    const start = performance.now();
+    const response = await this.#measure('get', ask);
+    const found = response && foundObject(response);
+    this.operations.push({ verb: 'get', client, key, start, end: performance.now(), found });
+    return response;
   }
 
-  /** Runs one of many concurrent operations, under the name of a process that has none under way. */
-  async inTurn<T>(work: (process_: RecordedProcess) => Promise<T>): Promise<T> {
-    let process_ = this.#idle.pop();
-    if (process_ === undefined) {
-      this.#made += 1;
-      process_ = this.process(`process-${this.#made}`);
-    }
+  put(
+    client: string,
+    key: string,
+    value: string,
+    ask: () => Promise<WriteAnswer>,
+  ): Promise<WriteAnswer> {
+    return this.write(client, { success: [{ put: key, value }] }, ask);
+  }
+
+  delete(
+    client: string,
+    key: string,
+    ask: () => Promise<{ readonly revision: number; readonly existed: boolean }>,
+  ): Promise<WriteAnswer> {
+    return this.write(client, { success: [{ delete: key }] }, async () => {
+      const { revision, existed } = await ask();
+      return { revision, results: [{ ...noResult, existed }] };
+    });
+  }
+
+  /** `ask` must send exactly this transaction. A refused write is not recorded, so nothing explains its change if it was applied. */
+  async write(
+    client: string,
+    transaction: Transaction,
+    ask: () => Promise<WriteAnswer>,
+  ): Promise<WriteAnswer> {
+    await this.#watch.ready();
+    const asked = { verb: 'write', client, transaction, start: performance.now() } as const;
     try {
-      return await work(process_);
+      const answer = await this.#measure('write', ask);
+      this.operations.push({ ...asked, end: performance.now(), answer });
+      return answer;
+    } catch (error) {
+      if (!isCertainlyNotApplied(error)) this.operations.push(asked);
+      throw error;
+    }
+  }
+
+  /** Returns all entries. If a page fails, the pages before it are recorded. */
+  async range(
+    name: string,
+    client: KeychainClient,
+    asked: RangeRead,
+  ): Promise<readonly ListedObject[]> {
+    const entries: ListedObject[] = [];
+    let page: Uint8Array = noBytes;
+    let before: PageOperation | undefined;
+    do {
+      const start = performance.now();
+      const found = await client.range({ ...asked, page });
+      const { prefix } = asked;
+      const times = { start, end: performance.now() };
+      const shown = found.entries.map((entry) => this.#show(listedObject(entry)));
+      before = pageOperation({ client: name, prefix, before, ...times }, found, shown);
+      this.operations.push(before);
+      this.pages.set(name, (this.pages.get(name) ?? 0) + 1);
+      for (const entry of shown) entries.push(entry);
+      page = found.page;
+    } while (page.byteLength > 0);
+    return entries;
+  }
+
+  #show(shown: ListedObject): ListedObject {
+    const known = this.#shown.get(shown.key);
+    if (known !== undefined && isSameObject(known, shown)) return known;
+    this.#shown.set(shown.key, shown);
+    return shown;
+  }
+
+  async #measure<T>(verb: string, ask: () => Promise<T>): Promise<T> {
+    const start = performance.now();
+    try {
+      return await ask();
+    } catch (error) {
+      const reason = `${verb} ${error instanceof KeychainError ? error.reason : String(error)}`;
+      this.failures.set(reason, (this.failures.get(reason) ?? 0) + 1);
+      throw error;
     } finally {
-      this.#idle.push(process_);
+      this.longestMs = Math.max(this.longestMs, Math.round(performance.now() - start));
     }
   }
 }
 
-/** A client of the history: one operation at a time. It gets a new name after an unknown outcome. */
-export class RecordedProcess {
-  readonly #recorder: Recorder;
-  readonly #name: string;
-  #lives = 1;
-
-  constructor(recorder: Recorder, name: string) {
-    this.#recorder = recorder;
-    this.#name = name;
+/** One entry for each revision, from the first one through the write of `endKey`. */
+async function logThrough(endKey: string, watch: Watch): Promise<readonly LogEntry[]> {
+  const log: LogEntry[] = [];
+  const append = (revision: number, writes: readonly LoggedWrite[]): number =>
+    log.push({ index: log.length + 1, revision, writes });
+  let newest = 1;
+  for await (const { revision, changes } of watch) {
+    for (let other = newest + 1; other < revision; other += 1) append(other, foreignWrites);
+    newest = revision;
+    const writes = changes.map(({ key, value, deleted }) => ({
+      key: toMapKey(key),
+      value: deleted ? undefined : toMapKey(value),
+    }));
+    append(revision, writes);
+    if (writes.some(({ key }) => key === endKey)) break;
   }
-
-  /** Rejects with the error of `ask`, as `#write` does. */
-  async read(key: string, ask: () => Promise<Found | undefined>): Promise<Found | undefined> {
-    const start = performance.now();
-    try {
-      const response = await ask();
-      const end = performance.now();
-      const output =
-        response === undefined
-          ? { value: null }
-          : { value: Buffer.from(response.value).toString(), revision: response.revision };
-      this.#record({ operation: 'get', key, start, end, output });
-      return response;
-    } catch (error) {
-      this.#recorder.failedReads += 1;
-      this.#recorder.failed('get', error);
-      throw error;
-    } finally {
-      this.#recorder.took(start);
-    }
-  }
-
-  put<T extends Written>(key: string, input: string, ask: () => Promise<T>): Promise<T> {
-    return this.#write({ operation: 'put', key, input }, ask);
-  }
-
-  delete<T extends Written>(key: string, ask: () => Promise<T>): Promise<T> {
-    return this.#write({ operation: 'delete', key }, ask);
-  }
-
-  async #write<T extends Written>(
-    asked: Pick<HistoryOperation, 'operation' | 'key' | 'input'>,
-    ask: () => Promise<T>,
-  ): Promise<T> {
-    const start = performance.now();
-    try {
-      const response = await ask();
-      const { revision, existed } = response;
-      const end = performance.now();
-      // A deletion that found nothing is a read of an absent key: it has no revision of its own (R19).
-      if (existed === false) {
-        this.#record({ operation: 'get', key: asked.key, start, end, output: { value: null } });
-      } else this.#record({ ...asked, start, end, output: { revision } });
-      return response;
-    } catch (error) {
-      if (isCertainlyNotApplied(error)) {
-        this.#recorder.refusedWrites += 1;
-      } else {
-        this.#recorder.unknownOutcomes += 1;
-        this.#record({ ...asked, start });
-        this.#lives += 1;
-      }
-      this.#recorder.failed(asked.operation, error);
-      throw error;
-    } finally {
-      this.#recorder.took(start);
-    }
-  }
-
-  #record(operation: Omit<HistoryOperation, 'process'>): void {
-    const process_ = this.#lives === 1 ? this.#name : `${this.#name}.${this.#lives}`;
-    this.#recorder.operations.push({ process: process_, ...operation });
-  }
+  return log;
 }
 
 /** Does docs/reference/errors.md promise that this failed write was not applied? Without a promise the outcome is unknown. */
-export function isCertainlyNotApplied(error: unknown): boolean {
+function isCertainlyNotApplied(error: unknown): boolean {
   if (!(error instanceof KeychainError)) return false;
   if (error.reason === 'DEADLINE') return true;
   return ['UNAVAILABLE', 'INVALID_ARGUMENT', 'RESOURCE_EXHAUSTED'].includes(error.status);

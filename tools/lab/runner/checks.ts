@@ -1,10 +1,8 @@
 /* The table of checks. A fault or a load names those that hold for it. What only one load can see, that load checks when it stops. */
-import { readdirSync, statSync, writeFileSync } from 'node:fs';
+import { appendFileSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import table from 'text-table';
 import { median } from '../../bench/report.js';
-import { formatOperation } from '../history/file.js';
-import { checkHistory } from '../history/linearizability.js';
 import type { LabProcess } from '../processes/cluster.js';
 import { differencesFromReplay } from '../processes/inspect.js';
 import { procField } from '../processes/usage.js';
@@ -32,7 +30,7 @@ export const checks = {
   'no-leak': { begin: watchGrowth, isUnderLoad: true },
   replay: { begin: atEnd(statesEqualReplay) },
   'no-lost-write': { begin: atEnd(noWriteIsLost), isInEveryRun: true },
-  linearizable: { begin: atEnd(historyIsLinearizable), isInEveryRun: true },
+  linearizable: { begin: atEnd(historiesAreLinearizable), isInEveryRun: true },
   'no-crash': { begin: atEnd(async (run) => run.supervise()), isInEveryRun: true },
 } satisfies Record<string, Check>;
 
@@ -61,17 +59,14 @@ async function statesEqualReplay(run: Run): Promise<void> {
   run.report.add('wrong answer', ...differences);
 }
 
-async function historyIsLinearizable({ lab, recorder, report, settings }: Run): Promise<void> {
-  if (recorder.operations.length === 0) return;
-  const operations = recorder.operations.toSorted((a, b) => a.start - b.start);
-  const lines = operations.map((operation) => `${formatOperation(operation)}\n`).join('');
-  writeFileSync(join(lab.dir, 'history.jsonl'), lines);
-  if (settings.history !== undefined) writeFileSync(settings.history, lines);
-  const verdict = checkHistory(operations);
-  report.say(`${operations.length} operations: ${verdict.ok ? 'linearizable' : verdict.kind}`);
-  if (verdict.ok) return;
-  const involved = verdict.operations.map(formatOperation).join('\n');
-  report.add('wrong answer', `${verdict.kind} at ${verdict.key}: ${verdict.message}\n${involved}`);
+async function historiesAreLinearizable({ lab, recorders, report }: Run): Promise<void> {
+  for (const recorder of recorders) {
+    const findings = await recorder.check();
+    const lines = recorder.operations.map((operation) => `${JSON.stringify(operation)}\n`);
+    appendFileSync(join(lab.dir, 'history.jsonl'), lines.join(''));
+    report.say(`${lines.length} operations are checked`);
+    report.add('wrong answer', ...findings.slice(0, 20).map((finding) => JSON.stringify(finding)));
+  }
 }
 
 /** A starved machine may rightly evict a member, so this is a limit. */

@@ -56,7 +56,6 @@ export function commandOf(name: string, description: string, defaults: Partial<F
     .option('--seconds <n>', 'of a fault that has no end of its own', positive)
     .option('--rounds <n>', 'repetitions of a kill, a stall, a change or a filling', count)
     .option('--only <names>', 'the clients of `clients`, or the processes of `freeze`', list)
-    .option('--history <file>', 'gets the recorded operations')
     .option('--reads <n>', 'a second, of `steady` and `http`', positive)
     .option('--writes <n>', 'a second, of `steady` and `http`', positive)
     .option('--between <n>', 'pages, lock holders or puts between two faults', positive)

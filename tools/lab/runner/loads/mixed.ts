@@ -2,10 +2,12 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import { type KeychainClient, KeychainError } from '../../../../src/client/client.js';
+import type { Recorder } from '../../processes/recorder.js';
 import type { Run, RunningLoad } from '../run/run.js';
 
 const clientCount = 8;
-const keys = Array.from({ length: 20 }, (_, index) => `chaos/${index}`);
+const keysOf = ({ prefix }: Recorder): readonly string[] =>
+  Array.from({ length: 20 }, (_, index) => `${prefix}${index}`);
 const patientMs = 5_000;
 const hastyMs = 300;
 
@@ -24,12 +26,13 @@ class Gap {
 /** Returns the requests of one client. The first three clients mostly read at single nodes. */
 function requestsOf(
   run: Run,
+  recorder: Recorder,
   index: number,
   nodes: readonly KeychainClient[],
 ): Record<'read' | 'write', () => Promise<unknown>> {
   const name = `client-${index + 1}`;
   const random = run.random.fork();
-  const recorded = run.recorder.process(name);
+  const keys = keysOf(recorder);
   const proxies = run.lab.of('proxy').map(({ grpc }) => grpc);
   const client = run.lab.client({ endpoints: index % 2 === 0 ? proxies : proxies.reverse() });
   let written = 0;
@@ -40,29 +43,31 @@ function requestsOf(
       const isDirect = index < 3 && random.chance(0.9);
       const asked = isDirect ? random.pick(nodes) : client;
       const timeoutMs = isDirect ? hastyMs : patientMs;
-      return recorded.read(key, () => asked.get(key, { timeoutMs }));
+      return recorder.get(name, key, () => asked.get(key, { timeoutMs }));
     },
     // Some writes get so little time that their outcome often stays unknown.
     write() {
       const key = random.pick(keys);
       const timeoutMs = random.chance(0.1) ? hastyMs : patientMs;
-      if (random.chance(0.15)) return recorded.delete(key, () => client.delete(key, { timeoutMs }));
+      if (random.chance(0.15))
+        return recorder.delete(name, key, () => client.delete(key, { timeoutMs }));
       written += 1;
       const value = `${name}/${written}`;
-      return recorded.put(key, value, () => client.put(key, value, { timeoutMs }));
+      return recorder.put(name, key, value, () => client.put(key, value, { timeoutMs }));
     },
   };
 }
 
 /** Reads each key at each node, after the cluster has recovered. */
-async function readEverywhere(run: Run): Promise<void> {
-  const { lab, recorder, report } = run;
+async function readEverywhere(run: Run, recorder: Recorder): Promise<void> {
+  const { lab, report } = run;
   const client = lab.client();
   for (const { id } of lab.of('node').filter((node) => lab.shouldRun(node.id))) {
-    const process_ = recorder.process(`last-look-at-${id}`);
-    for (const key of keys) {
+    for (const key of keysOf(recorder)) {
       const read = await run.eventually(`${id} serves a read`, () =>
-        process_.read(key, () => client.get(key, { node: id, timeoutMs: patientMs })),
+        recorder.get(`last-read-at-${id}`, key, () =>
+          client.get(key, { node: id, timeoutMs: patientMs }),
+        ),
       );
       const node = read?.served?.node ?? id;
       report.expect(node === id, `${node} answered a read that asked ${id}`);
@@ -71,7 +76,8 @@ async function readEverywhere(run: Run): Promise<void> {
 }
 
 export async function mixedLoad(run: Run): Promise<RunningLoad> {
-  const { lab, recorder } = run;
+  const { lab } = run;
+  const recorder = run.record();
   const nodes = lab.of('node').map(({ grpc }) => lab.client({ endpoints: [grpc] }));
   const gaps = { read: new Gap(), write: new Gap() };
   let isOver = false;
@@ -79,7 +85,7 @@ export async function mixedLoad(run: Run): Promise<RunningLoad> {
     isOver = true;
   });
   const loop = async (index: number): Promise<void> => {
-    const requests = requestsOf(run, index, nodes);
+    const requests = requestsOf(run, recorder, index, nodes);
     for (const random = run.random.fork(); !isOver; await pause(random.between(0, 8))) {
       const kind = random.chance(0.5) ? 'read' : 'write';
       try {
@@ -99,12 +105,12 @@ export async function mixedLoad(run: Run): Promise<RunningLoad> {
       isOver = true;
       await Promise.all(loops);
       for (const gap of Object.values(gaps)) gap.mark();
-      const reasons = [...recorder.reasons].map(([reason, count]) => `${reason}: ${count}`);
+      const reasons = [...recorder.failures].map(([reason, count]) => `${reason}: ${count}`);
       run.say(`failed operations: ${reasons.join(', ') || 'none'}`);
-      await run.report.attempt('last reads', () => readEverywhere(run));
+      await run.report.attempt('last reads', () => readEverywhere(run, recorder));
+      const unknown = recorder.operations.filter(({ end }) => end === undefined);
       return (
-        `${recorder.unknownOutcomes} unknown outcomes, ${recorder.failedReads} failed reads, ` +
-        `${recorder.refusedWrites} refused writes, longest write gap ${gaps.write.longestMs} ms, ` +
+        `${unknown.length} unknown outcomes, longest write gap ${gaps.write.longestMs} ms, ` +
         `longest read gap ${gaps.read.longestMs} ms, longest operation ${recorder.longestMs} ms`
       );
     },

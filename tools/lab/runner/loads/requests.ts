@@ -33,11 +33,12 @@ export function http(run: Run, pace: Pace): Promise<RunningLoad> {
 
 /** No request may fail, and no read may be stale. */
 async function openLoop(run: Run, clients: readonly Store[], pace: Pace): Promise<RunningLoad> {
+  const recorder = run.record();
   const load = new Load({
     clients,
     readsPerSecond: run.settings.reads ?? pace.reads,
     writesPerSecond: run.settings.writes ?? pace.writes,
-    recorder: run.recorder,
+    recorder,
   });
   await load.prepare();
   load.start();
@@ -48,7 +49,7 @@ async function openLoop(run: Run, clients: readonly Store[], pace: Pace): Promis
       const { reads, writes, staleReads, failedReads, failedWrites } = await load.stop();
       run.report.add('stale reads', ...staleReads);
       run.report.add('a check failed', ...failedReads, ...failedWrites);
-      return `${reads} reads, ${writes} writes, ${load.failures} failed or stale, longest ${run.recorder.longestMs} ms`;
+      return `${reads} reads, ${writes} writes, ${load.failures} failed or stale, longest ${recorder.longestMs} ms`;
     },
   };
 }
@@ -67,8 +68,14 @@ function overHttp(addresses: readonly string[]): Store {
       if (response === undefined) continue;
       const json = await text(response);
       if (response.statusCode !== 200) throw new Error(`${response.statusCode} ${json}`);
-      const { value = '', revision, served } = JSON.parse(json);
-      return { value: Buffer.from(value, 'base64'), revision: Number(revision), served };
+      const { value = '', revision, createRevision, version, served } = JSON.parse(json);
+      return {
+        value: Buffer.from(value, 'base64'),
+        revision: Number(revision),
+        createRevision: Number(createRevision),
+        version: Number(version),
+        served,
+      };
     }
     throw new Error('no proxy takes a connection');
   };

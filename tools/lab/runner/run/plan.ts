@@ -36,7 +36,6 @@ export interface Settings {
   readonly seconds?: number;
   readonly rounds?: number;
   readonly only?: readonly string[];
-  readonly history?: string;
   readonly reads?: number;
   readonly writes?: number;
   readonly between?: number;

@@ -40,7 +40,7 @@ export class Run {
   readonly report: Report;
   readonly defer: Defer;
   readonly random: SeededRandom;
-  readonly recorder = new Recorder();
+  readonly recorders: Recorder[] = [];
   readonly witness: Witness = new Witness(this);
   readonly loads: RunningLoad[] = [];
   /** The supervisor and the witness leave these processes to a fault. */
@@ -94,6 +94,13 @@ export class Run {
   readonly work = async (): Promise<void> => {
     await unlessHung(Promise.all(this.loads.map((load) => load.work?.())));
   };
+
+  /** A recorder for one load. The check `linearizable` judges its history. */
+  record(): Recorder {
+    const recorder = new Recorder(this.lab.client());
+    this.recorders.push(recorder);
+    return recorder;
+  }
 
   supervise(): void {
     for (const id of this.lab.ids) {
