@@ -7,5 +7,7 @@ for (const name of selections) {
     const { code, output } = await runShortRound(name);
     t.equal(code, 0, 'the command passes', { output });
     t.match(output, /: ok \(.*\b[1-9]\d* writes, /, 'it has checked some writes');
+    for (const row of shortRounds[name].starts)
+      t.match(output, new RegExp(`(== |under )${row}[,:]`), `it has started ${row}`);
   });
 }

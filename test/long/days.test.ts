@@ -4,13 +4,11 @@ import { Network } from '../../tools/lab/processes/network.js';
 import type { ClusterPlan } from '../../tools/lab/runner/run/plan.js';
 import type { Report } from '../../tools/lab/runner/run/report.js';
 import { runPlan } from '../../tools/lab/runner/runner.js';
+import { fixedDays } from '../support/fixed-days.js';
 import { needs } from '../support/programs.js';
 import { runCommand } from '../support/short-rounds.js';
 
 const skip = needs('ip', 'tc', 'nft').skip || ((await Network.obstacle()) ?? false);
-/** With the seed 1 the servers stop one after the other. */
-const shutdown = ['loss-at-shutdown'];
-const names = ['swapped-addresses', 'absent-names', 'loss'];
 
 function runDay(
   faults: readonly string[],
@@ -22,12 +20,7 @@ function runDay(
 
 t.jobs = 2;
 
-for (const events of [
-  shutdown,
-  ['new-disks', 'loss-during-catch-up'],
-  ['mtu@head', 'loss'],
-  names,
-]) {
+for (const events of Object.values(fixedDays)) {
   t.test(`three servers keep every write through ${events}`, { skip }, async (t) => {
     const { outcome, story } = await runDay(events);
     t.equal(outcome, 'ok', 'the others go on', { story });
@@ -43,5 +36,5 @@ t.test('the servers keep every write through a random day', { skip }, async (t) 
 });
 
 t.test('etcd goes on after the same shutdown', { skip: skip || needs('etcd').skip }, async (t) => {
-  t.equal((await runDay(shutdown, { product: 'etcd' })).outcome, 'ok');
+  t.equal((await runDay(fixedDays.shutdown, { product: 'etcd' })).outcome, 'ok');
 });

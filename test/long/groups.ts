@@ -41,7 +41,7 @@ export const groups: Readonly<Record<string, readonly string[]>> = {
     'work',
   ],
   simulator: ['sim/seeds', 'sim/failover', 'sim/bad-links', 'sim/layouts', 'sim/etcd-streams'],
-  lab: ['lost-write'],
+  lab: ['lost-write', 'faults-and-loads'],
   storage: [
     'blob-files',
     'compare',

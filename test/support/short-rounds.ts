@@ -9,20 +9,24 @@ import { seed } from './seed.js';
 const checkout = fileURLToPath(new URL('../../..', import.meta.url));
 const mayMount = spawnSync('unshare', ['-Urm', 'true']).status === 0;
 
+/** `starts` names the faults and loads of a round. */
 export const shortRounds = {
-  chaos: { args: '--servers=3 --seconds=10', skip: false },
+  chaos: { args: '--servers=3 --seconds=10', starts: ['random', 'mixed'], skip: false },
   days: {
     args: '--days=1 --servers=3 --events=sigkill,restart-all,loss',
+    starts: ['sigkill', 'restart-all', 'loss'],
     skip: needs('ip', 'tc').skip || ((await Network.obstacle()) ?? false),
   },
   greedy: {
     args: '--mixes=1 --seconds=5 --mebibytes=512',
+    starts: ['none', 'greedy'],
     skip: process.getuid?.() !== 0 && 'needs root, for cgroups',
   },
-  churn: { args: '0.2', skip: false },
-  damage: { args: '--trials=4 --clusters=1,3 --jobs=1', skip: false },
+  churn: { args: '0.2', starts: ['restart-often', 'visitors'], skip: false },
+  damage: { args: '--trials=4 --clusters=1,3 --jobs=1', starts: ['damage'], skip: false },
   'fill-disks': {
     args: '--rounds=1',
+    starts: ['full-disks'],
     skip: needs('unshare', 'mount', 'setpriv').skip || (!mayMount && 'needs user namespaces'),
   },
 } as const;

@@ -5,9 +5,9 @@ import type { ClusterPlan, Plan } from './runner/run/plan.js';
 import { clusterOf } from './runner/runner.js';
 import { refuse, runSelection } from './runner/selection.js';
 
-const defaults = { fault: ['random'], seconds: 60, verbose: true };
+const defaults = { fault: ['random'], verbose: true };
 const flags = commandOf('chaos', 'Injects each fault into a new cluster, under a load.', defaults)
-  .option('--at <places>', 'head, middle, tail; in etcd: follower, leader', list)
+  .option('--at <places>', 'head, middle, tail; for a bad link also leader', list)
   .option('--nodes <n>', 'nodes, beside separate coordinators and proxies', count)
   .option('--netns', 'a network namespace for each process, for silent cuts (root, iproute2)')
   .option('--from <main.js>', 'another version, which each process runs until its restart')
@@ -32,7 +32,7 @@ function plansOf(name: string): readonly Plan[] {
   const { loads: permitted, places } = faultNamed(name);
   const loads = flags.load ?? permitted?.slice(0, 1) ?? [];
   if (permitted && !loads.every((load) => permitted.includes(load)))
-    refuse(`the loads of ${name} are: ${permitted.join(', ') || 'none'}`);
+    refuse(`the loads of ${name} are: ${permitted.join(', ')}`);
   const hasPlaces = places !== undefined && !name.includes('@');
   const placed = hasPlaces ? (flags.at ?? places).map((place) => `${name}@${place}`) : [name];
   return placed.map((fault) => {

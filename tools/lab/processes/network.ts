@@ -15,7 +15,6 @@ export type Pair = readonly [from: string, to: string];
 export interface Packets {
   readonly percent?: number;
   readonly aboveBytes?: number;
-  readonly toPort?: number;
 }
 
 interface Place {
@@ -71,7 +70,7 @@ export class Network {
     const network = new Network(prefix, [bridge]);
     try {
       await network.#raiseBridge(bridge);
-      for (const id of ids) await network.add(id);
+      for (const id of ids) await network.#add(id);
     } catch (error) {
       await network.close();
       throw error;
@@ -113,18 +112,13 @@ export class Network {
   }
 
   /** From now on exactly these packets are lost on arrival. It needs `nft`. */
-  async drop(
-    pairs: readonly Pair[],
-    { percent, aboveBytes = 0, toPort }: Packets = {},
-  ): Promise<void> {
+  async drop(pairs: readonly Pair[], { percent, aboveBytes = 0 }: Packets = {}): Promise<void> {
     const share = percent === undefined ? '' : `numgen random mod 100 < ${percent}`;
-    const port = toPort === undefined ? '' : `tcp dport ${toPort}`;
     const load = ({ id }: Place): Promise<void> => {
       const rules = pairs
         .filter(([, to]) => to === id)
         .map(
-          ([from]) =>
-            `ip saddr ${this.address(from)} meta length > ${aboveBytes} ${port} ${share} drop;`,
+          ([from]) => `ip saddr ${this.address(from)} meta length > ${aboveBytes} ${share} drop;`,
         );
       const chain = `chain in { type filter hook input priority 0; ${rules.join(' ')} }`;
       return ip(
@@ -175,8 +169,7 @@ export class Network {
     await ip('link', 'set', device, 'up');
   }
 
-  /** A namespace for one more process. */
-  async add(id: string): Promise<void> {
+  async #add(id: string): Promise<void> {
     const [index, namespace] = [this.#places.length, this.#namespace(id)];
     const [address, hardware] = [this.addressAt(index), mac(index)];
     const [at, device] = [['-n', namespace], 'eth0'];

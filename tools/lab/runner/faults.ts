@@ -27,7 +27,7 @@ export interface Fault {
   /** With `count` it needs servers. */
   readonly needs?: ClusterPlan;
   readonly checks?: readonly CheckName[];
-  /** The loads that `chaos` permits, the default first. Empty: the fault sends its own requests. Undefined: any, and none by default. */
+  /** The loads that `chaos` permits, the default first. Undefined: any, and none by default. */
   readonly loads?: readonly string[];
   readonly pace?: Pace;
   /** Of the demo that `chaos` starts. By default three coordinators, three nodes and two proxies. */
@@ -45,7 +45,7 @@ const tolerant = ['mixed', 'ranges', 'locks', 'clients'] as const;
 const usual = ['steady', ...tolerant] as const;
 const brisk = { reads: 500, writes: 100 };
 
-const faults: Readonly<Record<string, Fault>> = {
+export const faults: Readonly<Record<string, Fault>> = {
   random: { inject: atRandom, loads: tolerant, nodes: 5 },
   kill: { inject: kill, loads: usual, pace: brisk, nodes: 5, places, rounds: 3 },
   'in-turn': { inject: (run) => killInTurn(run.lab, run), loads: usual, rounds: 1 },

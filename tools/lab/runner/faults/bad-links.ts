@@ -19,13 +19,13 @@ interface Hit {
 
 type LinkFault = (hit: Hit) => Promise<void>;
 
-/** Milliseconds from the beginning of a fault until the sample begins, and for how long that runs. */
-const graceMs = 15_000;
-const sampleMs = 20_000;
+/** Seconds of a fault, and the share of them before the sample begins. */
+const faultSeconds = 35;
+const graceShare = 15 / faultSeconds;
 const promptPercentMin = 99;
 
 /** A value has the size of a pod. */
-const pace = { everyMs: 50, bytes: 3_000, hasReads: true };
+const pace = { everyMs: 50, bytes: 3_000 };
 const promptMs = 1_000;
 
 export const positions = ['head', 'middle', 'tail', 'leader'] as const;
@@ -111,10 +111,12 @@ async function endure(scene: Scene, name: string, fault: LinkFault, id: string):
   const { network } = run;
   const others = order.filter((other) => other !== id);
   const end = new AbortController();
+  const faultMs = 1_000 * (run.settings.seconds ?? faultSeconds);
+  const graceMs = Math.round(graceShare * faultMs);
   const measure = async (): Promise<number> => {
     const [, percent] = await Promise.all([
       run.witness.sample(others, graceMs, pace),
-      setTimeout(graceMs).then(() => promptPercentOf(run, others, sampleMs)),
+      setTimeout(graceMs).then(() => promptPercentOf(run, others, faultMs - graceMs)),
     ]);
     await run.sayProblems(others.slice(-1));
     end.abort();

@@ -83,7 +83,10 @@ export async function cutEndsOff(run: Run): Promise<void> {
   );
   run.meter?.restartGaps();
   await Promise.all(ways.map(([from, to]) => network.cut(from, to)));
-  await observe(run, `${ends.join(' and ')} cut off`, { lastsMs: 20_000, gapMsMax: 15_000 });
+  await observe(run, `${ends.join(' and ')} cut off`, {
+    lastsMs: 1_000 * (run.settings.seconds ?? 20),
+    gapMsMax: 15_000,
+  });
   await Promise.all(ways.map(([from, to]) => network.heal(from, to)));
 }
 

@@ -4,8 +4,8 @@ import type { Outage } from '../../processes/name-server.js';
 import { expectHealing, promptPercentOf } from './bad-links.js';
 import type { DayEvent, Scene } from './days.js';
 
-/** Milliseconds for which requests count, from the stop on. */
-const sampleMs = 12_000;
+/** Seconds for which requests count, from the stop on. */
+const sampleSeconds = 12;
 
 export const nameFaults: Readonly<Record<string, DayEvent>> = {
   'stale-name': (scene) => {
@@ -40,6 +40,7 @@ async function restartUnder(
   atEnd?: () => Promise<void>,
 ): Promise<void> {
   const [signal, downMs] = [random.pick(['SIGTERM', 'SIGKILL'] as const), random.int(1_500)];
+  const sampleMs = 1_000 * (run.settings.seconds ?? sampleSeconds);
   const others = order.filter((id) => !ids.includes(id));
   const restart = async (): Promise<void> => {
     await run.stop(ids, signal);

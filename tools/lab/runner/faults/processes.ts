@@ -48,6 +48,7 @@ export async function killLeader(run: Run): Promise<void> {
   await run.step(`a change without ${leader}`, () => client.addMember(`absent-${epoch}`, address));
   await bringBack(run, [leader]);
   await lab.client({ endpoints: [lab.peer(leader)], timeoutMs: 60_000 }).status();
+  await lab.client({ timeoutMs: run.healMs }).removeMember(`absent-${epoch}`);
 }
 
 /** Stops each node for a moment, beside processes that take all of the CPU. */

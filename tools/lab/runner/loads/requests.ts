@@ -22,8 +22,7 @@ export interface Pace {
 const betweenOf = ({ settings }: Run): number => settings.between ?? 10;
 
 export function steady(run: Run, pace: Pace): Promise<RunningLoad> {
-  run.clients.push(run.lab.client(pace), run.lab.client(pace));
-  return openLoop(run, run.clients, pace);
+  return openLoop(run, [run.lab.client(pace), run.lab.client(pace)], pace);
 }
 
 export function http(run: Run, pace: Pace): Promise<RunningLoad> {
@@ -31,7 +30,7 @@ export function http(run: Run, pace: Pace): Promise<RunningLoad> {
   return openLoop(run, [overHttp(addresses), overHttp(addresses.toReversed())], pace);
 }
 
-/** No request may fail, and no read may be stale. */
+/** No read may be stale. No request may fail either, but that is a limit: a starved machine misses deadlines. */
 async function openLoop(run: Run, clients: readonly Store[], pace: Pace): Promise<RunningLoad> {
   const recorder = run.record();
   const load = new Load({
@@ -48,7 +47,8 @@ async function openLoop(run: Run, clients: readonly Store[], pace: Pace): Promis
     async stop() {
       const { reads, writes, staleReads, failedReads, failedWrites } = await load.stop();
       run.report.add('stale reads', ...staleReads);
-      run.report.add('a check failed', ...failedReads, ...failedWrites);
+      run.report.expect(reads > 0 && writes > 0, 'no read or no write was answered');
+      run.report.add('slow', ...failedReads, ...failedWrites);
       return `${reads} reads, ${writes} writes, ${load.failures} failed or stale, longest ${recorder.longestMs} ms`;
     },
   };

@@ -54,6 +54,9 @@ export async function startCluster(plan: ClusterPlan, dir: string, defer: Defer)
     env: { NODE_COMPILE_CACHE: join(tmpdir(), 'node-compile-cache'), MALLOC_ARENA_MAX: '2' },
     placeOf: (id) => byName(placeOf(id, plan, network), names),
   });
+  // With names a server listens at every address. The run dials the one that never changes.
+  for (const id of names && network ? ids : [])
+    lab.add({ ...lab.named(id), peer: `${network?.address(id)}:7100` }, [id]);
   for (const site of sites) lab.named(site.id).flags = flagsOf(site);
   const founders = ids.filter((id) => !sites.some((s) => s.id === id && s.kind === 'replica'));
   lab.list(founders, names && ((id) => `${id}.test:7100`));
@@ -79,7 +82,7 @@ function byName(place: NewServer, names: NameServer | undefined): NewServer {
   return { ...place, peer: '0.0.0.0:7100', wrapper: [...(place.wrapper ?? []), ...names.wrapper] };
 }
 
-export function placeOf(id: string, { memoryMiB }: ClusterPlan, network?: Network): NewServer {
+function placeOf(id: string, { memoryMiB }: ClusterPlan, network?: Network): NewServer {
   // The cap comes first: `ip netns exec` mounts a /sys without the cgroups.
   const cap = memoryMiB === undefined ? [] : withMemoryCap(memoryMiB * 2 ** 20);
   if (network === undefined) return { wrapper: cap };

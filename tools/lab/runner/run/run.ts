@@ -5,7 +5,6 @@ import { connect } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { StatusReport } from '../../../../src/api/status/report.js';
 import { addressOf } from '../../../../src/base/address.js';
-import type { KeychainClient } from '../../../../src/client/client.js';
 import { SeededRandom } from '../../base/seeded-random.js';
 import { until } from '../../base/until.js';
 import { type Lab, servingIds } from '../../processes/cluster.js';
@@ -14,7 +13,7 @@ import { replaceMember } from '../../processes/members.js';
 import type { NameServer } from '../../processes/name-server.js';
 import type { Network } from '../../processes/network.js';
 import { Recorder } from '../../processes/recorder.js';
-import { type Cluster, type Defer, placeOf } from './cluster.js';
+import type { Cluster, Defer } from './cluster.js';
 import type { Plan, Settings } from './plan.js';
 import { type Report, Stuck } from './report.js';
 import { Witness } from './witness.js';
@@ -45,8 +44,6 @@ export class Run {
   readonly loads: RunningLoad[] = [];
   /** The supervisor and the witness leave these processes to a fault. */
   readonly ignored = new Set<string>();
-  /** The clients of the steady load. A fault may exchange them. */
-  readonly clients: KeychainClient[] = [];
   /** The load, if it is an open loop: only that measures gaps. */
   meter: Load | undefined;
   readonly #network: Network | undefined;
@@ -176,17 +173,6 @@ export class Run {
     this.say(`a new disk for ${id}`);
     this.ignored.add(id);
     await replaceMember(this.lab, this.lab.named(id));
-  }
-
-  /** Gives a new server its machine, and a place in each --cluster list. Returns its id, and does not start it. */
-  async addServer(): Promise<string> {
-    const { lab, report } = this;
-    report.count('new servers');
-    const id = `new${report.counts.get('new servers')}`;
-    await this.#network?.add(id);
-    await lab.addServer(id, placeOf(id, report.plan.cluster, this.#network));
-    lab.list();
-    return id;
   }
 
   /** Resolves with the chain, head first, when it consists of the nodes that run. */

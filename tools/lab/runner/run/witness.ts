@@ -24,13 +24,10 @@ interface Range {
 
 interface SamplePace {
   readonly everyMs: number;
-  readonly bytes?: number;
-  readonly timeoutMs?: number;
-  /** Every second request is a read. */
-  readonly hasReads?: boolean;
+  readonly bytes: number;
 }
 
-export interface Timed {
+interface Timed {
   readonly start: number;
   readonly end: number;
   readonly isFailed: boolean;
@@ -139,13 +136,13 @@ export class Witness {
     await Promise.all(Array.from({ length: 64 }, write));
   }
 
-  /** An open loop at these servers in turn: a request begins whether or not the one before has ended. */
+  /** An open loop of writes and reads at these servers in turn: a request begins whether or not the one before has ended. */
   sample(ids: readonly string[], durationMs: number, pace: SamplePace): Promise<readonly Timed[]> {
     const send = async (_: unknown, at: number): Promise<Timed> => {
       await setTimeout(at * pace.everyMs);
       const [id = '', start] = [ids[(at >> 1) % ids.length], performance.now()] as const;
       const ended = (isFailed: boolean) => () => ({ start, end: performance.now(), isFailed });
-      const request = pace.hasReads && at % 2 === 1 ? this.getNewest(id) : this.put(id, pace);
+      const request = at % 2 === 1 ? this.getNewest(id) : this.put(id, pace);
       return request.then(ended(false), ended(true));
     };
     return Promise.all(Array.from({ length: durationMs / pace.everyMs }, send));
