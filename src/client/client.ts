@@ -29,7 +29,6 @@ import {
   standbySignatures,
 } from './options.js';
 import { quotaMethods, usageMethod } from './quota-methods.js';
-import { refuseRemovedMethods } from './removed-methods.js';
 import { runTxn } from './ttl-writes.js';
 import { viewOf } from './views.js';
 import { Watches } from './watches.js';
@@ -109,7 +108,7 @@ export function connect(options: ConnectOptions): KeychainClient {
     ...chainMethods(operations, cluster),
     auth: checkedMethods(authMethods(operations), authSignatures),
     leases: checkedMethods({ ...leases, hold }, leaseSignatures),
-    locks: refuseRemovedMethods('locks', checkedMethods<LockClient>(locks, lockSignatures)),
+    locks: checkedMethods<LockClient>(locks, lockSignatures),
     quotas: checkedMethods(quotaMethods(operations), quotaSignatures),
     usage: usageMethod(operations),
     standby: checkedMethods(standbyMethods(operations), standbySignatures),
@@ -123,7 +122,6 @@ export function connect(options: ConnectOptions): KeychainClient {
     json: (prefix, schema) => viewOf(parts, new ViewCodec(jsonFormat, prefix, schema)),
     text: (prefix, schema) => viewOf(parts, new ViewCodec(textFormat, prefix, schema)),
   };
-  refuseRemovedMethods('client', client);
   // One object: `entries` and `versions` call the `range` and `history` that an application may have wrapped.
   return Object.assign(client, checkedMethods(client, clientSignatures), views);
 }

@@ -17,7 +17,6 @@ import type {
 import { FollowingMap, type LiveParts } from './live-map.js';
 import { type Modifier, ViewKey } from './modify.js';
 import { viewSignatures } from './options.js';
-import { refuseRemovedMethods } from './removed-methods.js';
 
 export interface ViewParts extends LiveParts {
   readonly store: Pick<KeychainClient, 'get' | 'range' | 'put' | 'delete' | 'txn'>;
@@ -55,10 +54,7 @@ export function viewOf<Value, Input>(
     watch: (options = {}) => watch(parts, codec, options),
     live: (options = {}) => FollowingMap.open(parts, codec, options),
   };
-  return refuseRemovedMethods(
-    'view',
-    checkedMethods<TypedView<Value, Input>>(view, viewSignatures),
-  );
+  return checkedMethods<TypedView<Value, Input>>(view, viewSignatures);
 }
 
 async function list<Value>(

@@ -74,24 +74,6 @@ t.test('an argument that would be misread is refused, and its field is named', a
     await t.rejects(run(call), refusal('BAD_REQUEST', { field }), inspect(call));
 });
 
-t.test('a removed method names its replacement', async (t) => {
-  const removed: readonly (readonly [owner: object, name: string, message: RegExp])[] = [
-    [client, 'update', /^client.update was removed.*use modify, and return DELETE/],
-    [client.json('a/'), 'update', /^view.update was removed.*use modify/],
-    [client.locks, 'close', /^locks.close was removed.*client.close\(\)/],
-  ];
-  for (const [owner, name, message] of removed) {
-    await t.rejects(
-      Reflect.get(owner, name)('key', () => undefined),
-      {
-        reason: 'BAD_REQUEST',
-        message,
-      },
-    );
-    t.notOk(Object.keys(owner).includes(name));
-  }
-});
-
 t.test('harmless arguments pass', async (t) => {
   const calls: readonly Call[] = [
     step({ deleteRange: { prefix: '' } }),

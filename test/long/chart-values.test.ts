@@ -37,7 +37,6 @@ t.test('the manifest is as `node dist/tools/release/chart.js` writes it', helm, 
 t.test('wrong values are refused, by their names', helm, async (t) => {
   const refusals: Readonly<Record<string, RegExp>> = {
     'replicas=5': /replicas.* not allowed/,
-    'jobImage=db:1': /jobImage was removed in 0.7.0: .*the jobs run `image`/,
     'members=0': /members.*(minimum|greater)/,
     'chainLength=4': /chainLength is 4, but may be at most members, which is 3/,
     'chainLength=-1': /chainLength.*(minimum|greater)/,
@@ -48,7 +47,7 @@ t.test('wrong values are refused, by their names', helm, async (t) => {
     'archive.keep=7dd': /keep.* not match/,
     'archive.keep=0d': /keep.* not match/,
     'archive.url=s3://id:secret@bucket,archive.plain=true': /url.* not match/,
-    'archive.restore=none': /none was removed in 0.7.0/,
+    'archive.url=s3://bucket,archive.plain=true,archive.restore=none': /restore.* not match/,
     'archive.restore=latest': /needs archive.url/,
     'archive.url=s3://bucket': /needs either archive.keySecret or archive.plain/,
     'tls.clients={keychaindb-server}': /could act as a server/,
@@ -158,7 +157,6 @@ t.test('Argo CD runs the job in a wave before it prunes', helm, async (t) => {
   const images = (kind: string) =>
     all(kind).map(({ spec }) => spec.template.spec.containers[0].image);
   t.same([images('StatefulSet'), images('Job')], [['db:1'], ['db:1', 'db:1']]);
-  t.doesNotThrow(() => render('jobImage='), 'as --reuse-values sets it');
   for (const kind of ['ServiceAccount', 'Role', 'RoleBinding', 'Job'])
     t.equal(all(kind)[0].metadata.annotations['argocd.argoproj.io/sync-wave'], '-1', kind);
 });

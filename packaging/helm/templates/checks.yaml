@@ -32,13 +32,6 @@
   {{- end }}
 {{- end }}
 
-{{- /* Removed values. An empty one passes, because --reuse-values brings the defaults of the former chart along. */}}
-{{- range $value, $remedy := dict "jobImage" "remove it, because the jobs run `image`" }}
-  {{- if get $.Values $value }}
-    {{- fail (printf "%s was removed in 0.7.0: %s" $value $remedy) }}
-  {{- end }}
-{{- end }}
-
 {{- if and .Values.auth.certificateOptional (not .Values.auth.enabled) }}
   {{- fail "auth.certificateOptional needs auth.enabled, or everybody could read and write all keys" }}
 {{- else if and .Values.auth.users (not .Values.auth.enabled) }}
@@ -53,9 +46,7 @@
 {{- end }}
 
 {{- with .Values.archive }}
-  {{- if eq (toString .restore) "none" }}
-    {{- fail "archive.restore=none was removed in 0.7.0: clear it; to begin with no data, give the archive an empty path or claim" }}
-  {{- else if and .url .existingClaim }}
+  {{- if and .url .existingClaim }}
     {{- fail "set only one of archive.url and archive.existingClaim" }}
   {{- else if and (or .url .existingClaim) (eq (empty .keySecret) (not .plain)) }}
     {{- fail "the archive needs either archive.keySecret or archive.plain" }}

@@ -3,7 +3,6 @@ import { exitCodes } from '../../base/exit-codes.js';
 import { checkDoubtfulInput, keepSecondValues, type WarnedFlags } from './doubtful-input.js';
 import type { HttpsFlags } from './flag-input.js';
 import { extendFlags } from './flag-input.js';
-import { refuseRemovedFlags } from './removed-flags.js';
 
 /*
  * A command is declared once, beside what it does. Its arguments and flags are tables with their usage as the key, such as
@@ -160,7 +159,6 @@ export function addCommand(parent: Command, spec: CommandSpec): Command {
   extendFlags(added);
   checkDoubtfulInput(added);
   if (!spec.takesLastValue) keepSecondValues(added);
-  refuseRemovedFlags(added, variableOf);
   spec.adapt?.(added);
   if (!spec.logsWarnings) added.hook('preAction', () => printFlagWarnings(added));
   for (const subcommand of subcommands) addCommand(added, subcommand);

@@ -8,7 +8,6 @@ import type { Setting } from './config-settings.js';
 import { localPath } from './doubtful-input.js';
 import { isSwitch, takesSeveral } from './flag-input.js';
 import { switchValue } from './parsers.js';
-import { refusalOfKey } from './removed-flags.js';
 
 /*
  * A file that gives flags their values: a JSON or YAML object with flags, without their dashes, as keys: `{"listen":
@@ -34,8 +33,6 @@ export async function applyConfigFile(root: Command, argv: readonly string[]): P
     const own = Object.entries(parseConfig(text, file)).filter(
       ([key]) => typed !== undefined || !isForOthers(root, command, key),
     );
-    const removed = own.map(([key]) => refusalOfKey(command, key)).find(Boolean);
-    if (removed !== undefined) throw new KeychainError('BAD_REQUEST', removed);
     for (const [key, value] of Object.entries(settingsOf(options, Object.fromEntries(own)))) {
       const option = options.find(({ long }) => long === `--${key}`);
       if (option === undefined || value === undefined) continue;
@@ -59,8 +56,7 @@ function configPath(file: string): string {
 /** The variable may name the file of a server in the same container. Its settings must not reach, or stop, a client command. */
 function isForOthers(root: Command, command: Command, key: string): boolean {
   const owns = (each: Command): boolean =>
-    each.options.some(({ long, envVar }) => long === `--${key}` && envVar !== undefined) ||
-    refusalOfKey(each, key) !== undefined;
+    each.options.some(({ long, envVar }) => long === `--${key}` && envVar !== undefined);
   const isKnown = (each: Command): boolean => owns(each) || each.commands.some(isKnown);
   return !owns(command) && isKnown(root);
 }
