@@ -1,7 +1,6 @@
-import type { Static, TSchema } from '@sinclair/typebox';
-import { type TypeCheck, TypeCompiler } from '@sinclair/typebox/compiler';
-import { type ValueError, ValueErrorType } from '@sinclair/typebox/errors';
 import { printParseErrorCode, visit } from 'jsonc-parser';
+import type { Static, TSchema } from 'typebox';
+import { Compile, type Validator } from 'typebox/schema';
 import { KeychainError, tooManyItems } from './errors.js';
 import { forEachName, hasMoreValuesThan, isDeeperThan, parseExactly } from './json-text.js';
 import { requestItemsMax } from './memory-bounds.js';
@@ -104,7 +103,26 @@ function throwFirstFault(text: string, wording: Wording): void {
   visit(text, visitor, { disallowComments: true });
 }
 
-const compiled = new WeakMap<TSchema, TypeCheck<TSchema>>();
+/** The keywords of JSON Schema that our schemas use. */
+export interface JsonSchema {
+  readonly $id?: string;
+  /** Always names the outermost schema. */
+  readonly $ref?: string;
+  readonly type?: string;
+  readonly const?: unknown;
+  readonly enum?: readonly string[];
+  readonly pattern?: string;
+  readonly contentEncoding?: string;
+  readonly anyOf?: readonly JsonSchema[];
+  readonly items?: JsonSchema;
+  readonly properties?: Readonly<Record<string, JsonSchema>>;
+  /** Has one pattern, which stands for every name. */
+  readonly patternProperties?: Readonly<Record<string, JsonSchema>>;
+  readonly additionalProperties?: unknown;
+  readonly required?: readonly string[];
+  readonly minProperties?: number;
+  readonly maxProperties?: number;
+}
 
 /** Returns the value if it fits the schema. An error names the path and, for an unknown member, the nearest known name. */
 export function checked<S extends TSchema>(
@@ -112,49 +130,105 @@ export function checked<S extends TSchema>(
   value: unknown,
   wording: Wording = {},
 ): Static<S> {
-  let check = compiled.get(schema);
-  if (check === undefined) {
-    check = TypeCompiler.Compile(schema);
-    compiled.set(schema, check);
+  if (fits(schema, value, schema)) return value as Static<S>;
+  throw explained(bestFault({ schema, value, path: [] }, schema), wording);
+}
+
+const compiled = new WeakMap<JsonSchema, Validator>();
+
+function fits(schema: JsonSchema, value: unknown, root: JsonSchema): boolean {
+  let validator = compiled.get(schema);
+  if (validator === undefined) {
+    validator = Compile<TSchema>(root.$id ? { [root.$id]: root } : {}, schema);
+    compiled.set(schema, validator);
   }
-  if (check.Check(value)) return value;
-  throw explained(bestOf(check.Errors(value)), wording);
+  return validator.Check(value);
 }
 
-/** An unknown member is often the misspelling of a missing one, so it goes before the other errors of its object. */
-function bestOf(errors: Iterable<ValueError>): ValueError {
-  const first: ValueError[] = [];
-  for (const error of errors) if (first.push(error) === 8) break;
-  const unknown = first.find(({ type }) => type === ValueErrorType.ObjectAdditionalProperties);
-  const best = unknown ?? first[0];
+interface Part {
+  readonly schema: JsonSchema;
+  readonly value: unknown;
+  readonly path: Path;
+}
+
+interface Fault extends Part {
+  readonly kind: 'unknown' | 'missing' | 'empty' | 'several' | 'mistyped';
+}
+
+/** An unknown member is often the misspelling of a missing one, so it goes before the other faults of its object. */
+function bestFault(part: Part, root: JsonSchema): Fault {
+  const first = [...faultsOf(part, root).take(8)];
+  const best = first.find(({ kind }) => kind === 'unknown') ?? first[0];
   if (best === undefined) throw new KeychainError('INTERNAL', 'a check failed without an error');
-  const variants: readonly TSchema[] = best.schema['anyOf'] ?? [];
-  const ofList = best.errors[variants.findIndex(({ type }) => type === 'array')];
-  return ofList !== undefined && Array.isArray(best.value) ? bestOf(ofList) : best;
+  const list = best.schema.anyOf?.find(({ type }) => type === 'array');
+  return list && Array.isArray(best.value) ? bestFault({ ...best, schema: list }, root) : best;
 }
 
-function explained({ type, schema, value, path: pointer }: ValueError, wording: Wording): Error {
-  const path = pointer
-    .split('/')
-    .slice(1)
-    .map((part) => (/^\d+$/.test(part) ? +part : part.replaceAll('~1', '/').replaceAll('~0', '~')));
-  const known = Object.keys(schema['properties'] ?? {});
+/** Lazy, unlike TypeBox's `Errors`: that visits the whole input, however many faults it has found. */
+function* faultsOf(part: Part, root: JsonSchema): Generator<Fault> {
+  const { value, path } = part;
+  const schema = part.schema.$ref === undefined ? part.schema : root;
+  if (Array.isArray(value) && schema.items !== undefined) {
+    for (const [at, item] of value.entries()) {
+      yield* faultsOf({ schema: schema.items, value: item, path: [...path, at] }, root);
+    }
+  } else if (schema.type === 'object' && isObject(value)) {
+    yield* faultsOfObject(schema, value, path, root);
+  } else if (!fits(schema, value, root)) yield { kind: 'mistyped', schema, value, path };
+}
+
+function* faultsOfObject(
+  schema: JsonSchema,
+  value: Readonly<Record<string, unknown>>,
+  path: Path,
+  root: JsonSchema,
+): Generator<Fault> {
+  const { properties = {}, required = [], minProperties = 0, maxProperties = Infinity } = schema;
+  const [ofAnyName] = Object.values(schema.patternProperties ?? {});
+  const pathTo = (name: string): Path => [...path, /^\d+$/.test(name) ? Number(name) : name];
+  const names = Object.keys(value);
+  if (names.length < minProperties) yield { kind: 'empty', schema, value, path };
+  if (names.length > maxProperties) yield { kind: 'several', schema, value, path };
+  for (const name of required) {
+    if (!Object.hasOwn(value, name)) yield { kind: 'missing', schema, value, path: pathTo(name) };
+  }
+  for (const name of names) {
+    if (ofAnyName !== undefined)
+      yield* faultsOf({ schema: ofAnyName, value: value[name], path: pathTo(name) }, root);
+    else if (schema.additionalProperties === false && !Object.hasOwn(properties, name))
+      yield { kind: 'unknown', schema, value, path: pathTo(name) };
+  }
+  for (const name of Object.keys(properties)) {
+    if (value[name] === undefined && !required.includes(name)) continue;
+    yield* faultsOf(
+      { schema: properties[name] ?? {}, value: value[name], path: pathTo(name) },
+      root,
+    );
+  }
+}
+
+function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
+
+function explained({ kind, schema, value, path }: Fault, wording: Wording): Error {
+  const known = Object.keys(schema.properties ?? {});
   const { member = 'field' } = wording;
-  switch (type) {
-    case ValueErrorType.ObjectAdditionalProperties: {
+  switch (kind) {
+    case 'unknown': {
       const near = nearestName(String(path.at(-1)), known);
       const all = known.length > 0 ? `known are ${known.join(', ')}` : `no ${member} is taken here`;
       return refusal(path, `unknown ${member}: ${near ? `did you mean "${near}"?` : all}`, wording);
     }
-    case ValueErrorType.ObjectRequiredProperty:
+    case 'missing':
       return refusal(path, 'it is missing', wording);
-    case ValueErrorType.ObjectMinProperties:
+    case 'empty':
       return refusal(path, `it is empty: send one of ${known.join(', ')}`, wording);
-    case ValueErrorType.ObjectMaxProperties: {
+    case 'several': {
       const [first = '', second] = Object.keys(value as object);
       return refusal([...path, first], `it stands beside ${second}: send one of them`, wording);
     }
-    default: {
+    case 'mistyped': {
       const isRounded = typeof value === 'number' && Math.abs(value) > Number.MAX_SAFE_INTEGER;
       const hint = isRounded ? ': JSON rounds a number that is so large' : '';
       return refusal(path, `it is not ${expectedBy(schema)}${hint}`, wording);
@@ -171,7 +245,7 @@ const typeNames: Readonly<Record<string, string>> = {
   string: 'a string',
 };
 
-function expectedBy({ type, pattern, enum: words, const: only, anyOf }: TSchema): string {
+function expectedBy({ type = '', pattern, enum: words, const: only, anyOf }: JsonSchema): string {
   if (only !== undefined) return JSON.stringify(only);
   if (words !== undefined) return words.join(' or ');
   if (pattern !== undefined) return 'a string of digits';

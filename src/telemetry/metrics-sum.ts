@@ -41,9 +41,9 @@ export class MetricsSum {
 
   /** In Prometheus' text format. */
   async text(): Promise<string> {
-    const { AggregatorRegistry } = await import('prom-client');
+    const { Registry } = await import('@prometheus-io/client');
     const all = [...this.#latest.values(), this.#ended].map((samples) => [...samples]);
-    return AggregatorRegistry.aggregate(all).metrics();
+    return Registry.aggregate(all).metrics();
   }
 }
 

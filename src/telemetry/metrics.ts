@@ -1,4 +1,4 @@
-import type { Registry } from 'prom-client';
+import type { Registry } from '@prometheus-io/client';
 import { memoryLimitBytes } from '../base/process-usage.js';
 import { MemberState, type View } from '../gen/keychaindb/v1/coordinator.js';
 import type { StorageEngine } from '../log/engine/engine.js';
@@ -165,7 +165,7 @@ export class Metrics {
 
   /** The same as data, to be combined with the metrics of other processes. */
   async samples(): Promise<MetricSamples> {
-    // prom-client declares the types as numbers, but returns words.
+    // The library declares the types as numbers, but returns words.
     return (await (await this.#registry()).getMetricsAsJSON()) as unknown as MetricSamples;
   }
 
@@ -191,14 +191,18 @@ function labelsOf({ service, instance }: Instance): Labels {
   return { role: service.replace(/^keychaindb-/, ''), id: instance };
 }
 
-/** Loads prom-client at the first request: a starting process has other things to load. */
+/** Loads the library at the first request: a starting process has other things to load. */
 async function load({ own, defined }: Catalogue): Promise<Registry> {
-  const { collectDefaultMetrics, Counter, Registry } = await import('prom-client');
+  const { collectDefaultMetrics, Counter, Registry } = await import('@prometheus-io/client');
   const registry = new Registry();
   registry.setDefaultLabels(labelsOf(own));
-  // Each look at the event loop wakes the process; by default there are 100 a second.
-  collectDefaultMetrics({ register: registry, eventLoopMonitoringPrecision: 50 });
-  // prom-client counts CPU time from when it was loaded: add the time that the process used before.
+  // Each sample of the event loop wakes the process. By default there are 100 a second for its lag, and 10 for its utilization, which is not shown.
+  const sampling = { eventLoopMonitoringPrecision: 50, eventLoopUtilizationTimeout: 2 ** 31 - 1 };
+  collectDefaultMetrics({ register: registry, ...sampling });
+  for (const kind of ['summary', 'histogram']) {
+    registry.removeSingleMetric(`nodejs_eventloop_utilization_${kind}`);
+  }
+  // The library counts CPU time from when it was loaded: add the time that the process used before.
   const { user, system } = process.cpuUsage();
   const before = { user_: user, system_: system, '': user + system };
   for (const [kind, micros] of Object.entries(before)) {
@@ -212,7 +216,7 @@ async function load({ own, defined }: Catalogue): Promise<Registry> {
   for (const { sources, ...definition } of defined.values()) {
     const get = async () => ({ ...definition, values: sources.flatMap((read) => read()) });
     const metric = { ...definition, get };
-    // The registry's type demands prom-client's own class, but these objects have all that it uses.
+    // The registry's type demands the library's own class, but these objects have all that it uses.
     registry.registerMetric(metric as unknown as Parameters<Registry['registerMetric']>[0]);
   }
   return registry;

@@ -1,21 +1,21 @@
-import type { TSchema } from '@sinclair/typebox';
 import t from 'tap';
 import { encodeRequest } from '../../src/api/etcd/http/json-messages.js';
 import { Txn } from '../../src/api/json/schemas.js';
 import { routes } from '../../src/api/rest/routes.js';
+import type { JsonSchema } from '../../src/base/json-input.js';
 import { ask, type Fake, startFake } from './fake-gateway.js';
 
 /** For each object that a schema allows, a value with the field `zz` there, and the path of that field. */
-function* withUnknownField(schema: TSchema, nesting = 0): Generator<[unknown, string]> {
+function* withUnknownField(schema: JsonSchema, nesting = 0): Generator<[unknown, string]> {
   const { $ref, anyOf = [], items, properties } = schema;
-  if ($ref !== undefined && nesting < 2) yield* withUnknownField(Txn, nesting + 1);
+  if ($ref !== undefined && nesting < 2) yield* withUnknownField(Txn as JsonSchema, nesting + 1);
   for (const variant of anyOf) yield* withUnknownField(variant, nesting);
   if (items !== undefined) {
     for (const [value, path] of withUnknownField(items, nesting)) yield [[value], `[0]${path}`];
   }
   if (properties === undefined) return;
   yield [{ zz: 1 }, '.zz'];
-  for (const [name, field] of Object.entries<TSchema>(properties)) {
+  for (const [name, field] of Object.entries(properties)) {
     for (const [value, path] of withUnknownField(field, nesting)) {
       yield [{ [name]: value }, `.${name}${path}`];
     }

@@ -1,6 +1,6 @@
-import type { TSchema } from '@sinclair/typebox';
-import { Value } from '@sinclair/typebox/value';
 import t from 'tap';
+import type { TSchema } from 'typebox';
+import { Value } from 'typebox/value';
 import { Failure, Written } from '../../src/api/json/schemas.js';
 import { openapi } from '../../src/api/rest/openapi.js';
 import { routes } from '../../src/api/rest/routes.js';
@@ -8,8 +8,8 @@ import { ask, startFake } from './fake-gateway.js';
 
 /** Where a value is not as its schema says, or has more than it says; undefined: nowhere. */
 function fault(value: unknown, schema: TSchema): string | undefined {
-  const error = Value.Errors(schema, value).First();
-  if (error !== undefined) return `${error.path}: ${error.message}`;
+  const [error] = Value.Errors(schema, value);
+  if (error !== undefined) return `${error.instancePath}: ${error.message}`;
   const isOpen = JSON.stringify(schema).includes('"additionalProperties":true');
   const [extra] = Value.Diff(value, Value.Clean(schema, Value.Clone(value)));
   return isOpen ? undefined : extra?.path;
@@ -51,5 +51,5 @@ t.test('answers are as described', async (t) => {
   }
   const refused = await ask(fake, 'GET', '/v1/keys/');
   t.equal(fault(refused.body, Failure), undefined);
-  t.match(fault({ revision: 1 }, Written), /served: Expected required/);
+  t.match(fault({ revision: 1 }, Written), /required properties served/);
 });

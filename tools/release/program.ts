@@ -70,9 +70,7 @@ const { metafile } = await build({
     'pino',
     '@aws-sdk/client-s3',
     '@smithy/core',
-    'agent-base',
-    'http-proxy-agent',
-    'https-proxy-agent',
+    '@smithy/node-http-handler',
   ],
   alias: {
     // Its main file is UMD, and esbuild cannot follow the calls of `require` there.

@@ -1,11 +1,14 @@
-import { type Static, type TProperties, type TSchema, Type } from '@sinclair/typebox';
+import type { Static, TProperties, TSchema } from 'typebox';
+import * as Type from 'typebox';
 
 /*
  * The JSON of requests and responses. The checks of requests, their static types and the OpenAPI document come from these
  * schemas. A schema with an `$id` is a named component of that document.
  */
 
-export const { Array: listOf, Object: answer, Optional: optional } = Type;
+export const listOf = Type.Array;
+export const answer = Type.Object;
+export const optional = Type.Optional;
 export const text = Type.String();
 export const flag = Type.Boolean();
 export const whole = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER });
@@ -93,16 +96,18 @@ const operations = partial({
 });
 export type StepJson = Static<typeof operations> & { txn?: TxnJson };
 
-export const Txn = Type.Recursive(
-  (txn) => {
-    const fields = { ...operations.properties, txn: optional(txn) };
-    const steps = optional(orNull(listOf(closed(fields, { $id: 'TxnStep', ...exactlyOne }))));
-    const compare = optional(orNull(listOf(Comparison)));
-    return closed({ compare, success: steps, failure: steps });
-  },
-  { $id: 'Txn' },
+export interface TxnJson {
+  compare?: ComparisonJson[] | null;
+  success?: StepJson[] | null;
+  failure?: StepJson[] | null;
+}
+
+const stepFields = { ...operations.properties, txn: optional(Type.Ref('Txn')) };
+const steps = optional(orNull(listOf(closed(stepFields, { $id: 'TxnStep', ...exactlyOne }))));
+const compare = optional(orNull(listOf(Comparison)));
+export const Txn = Type.Unsafe<TxnJson>(
+  closed({ compare, success: steps, failure: steps }, { $id: 'Txn' }),
 );
-export type TxnJson = Static<typeof Txn>;
 
 const named = closed({ name: text });
 const withPassword = closed({ name: text, password: optional(text) });

@@ -1,5 +1,5 @@
 import { TLSSocket } from 'node:tls';
-import { Type } from '@sinclair/typebox';
+import * as Type from 'typebox';
 import { endpointOf } from '../../base/address.js';
 import { fromHex, noBytes } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';

@@ -1,5 +1,5 @@
 import type { IncomingHttpHeaders } from 'node:http';
-import type { Static, TObject } from '@sinclair/typebox';
+import type { Static, TObject } from 'typebox';
 import { KeychainError } from '../../base/errors.js';
 import { uint32Max } from '../../base/limits.js';
 import {

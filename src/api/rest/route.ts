@@ -1,8 +1,8 @@
 import { unescape as percentDecode } from 'node:querystring';
-import type { Static, TObject, TSchema } from '@sinclair/typebox';
+import type { Static, TObject, TSchema } from 'typebox';
 import type { Clock } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
-import { checked, checkItems, parseJson } from '../../base/json-input.js';
+import { checked, checkItems, type JsonSchema, parseJson } from '../../base/json-input.js';
 import { switchIn } from '../../base/typed-values.js';
 import type { ChainStatusResponse } from '../../gen/keychaindb/v1/coordinator.js';
 import type { OperationResult } from '../../gen/keychaindb/v1/kv.js';
@@ -151,7 +151,8 @@ export class ApiRequest<Query extends TObject = TObject, Body extends TSchema = 
     this.call = call;
     this.parameter = parameter;
     // Every parameter is optional, so an empty query needs no check.
-    this.query = encodedQuery === '' ? {} : parametersOf(query ?? noFields, encodedQuery);
+    const given = encodedQuery === '' ? {} : parametersOf(query ?? noFields, encodedQuery);
+    this.query = given as Static<Query>;
     this.encodedQuery = encodedQuery;
     this.#bodySchema = (body ?? noFields) as Body;
   }
@@ -178,7 +179,7 @@ export class ApiRequest<Query extends TObject = TObject, Body extends TSchema = 
     const schema = this.#bodySchema;
     const text = textOf(bytes, 'body', ': send a key of other bytes as keyBase64');
     checkItems(text);
-    const holdsValue = schema.$id === Value.$id || schema.$id === Put.$id;
+    const holdsValue = Object.is(schema, Value) || Object.is(schema, Put);
     return checked(schema, parseJson(text, holdsValue ? ofValue : ofBody), ofBody);
   }
 
@@ -229,7 +230,7 @@ function decoded(encoded: string): string {
 }
 
 /** Text that is not of the parameter's type stays text, for the check to refuse. */
-function typedValue({ type, enum: words }: TSchema, text: string): unknown {
+function typedValue({ type, enum: words }: JsonSchema, text: string): unknown {
   // An empty switch or choice stands for its default.
   if (text === '' && (type === 'boolean' || words !== undefined)) return undefined;
   if (words !== undefined) return text.toLowerCase();

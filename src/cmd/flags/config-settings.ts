@@ -1,5 +1,5 @@
-import { Type } from '@sinclair/typebox';
 import type { Option } from 'commander';
+import * as Type from 'typebox';
 import { parseDocument, type YAMLError } from 'yaml';
 import { KeychainError } from '../../base/errors.js';
 import { checked, parseJson } from '../../base/json-input.js';

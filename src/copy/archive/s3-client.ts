@@ -1,11 +1,9 @@
-import { type ClientRequest, Agent as HttpAgent } from 'node:http';
+import { Agent as HttpAgent } from 'node:http';
 import { Agent as HttpsAgent } from 'node:https';
 import { BlockList, isIP } from 'node:net';
 import { S3Client } from '@aws-sdk/client-s3';
 import { loadSharedConfigFiles } from '@smithy/core/config';
-import { Agent, type AgentConnectOpts } from 'agent-base';
-import { HttpProxyAgent } from 'http-proxy-agent';
-import { HttpsProxyAgent } from 'https-proxy-agent';
+import { NodeHttpHandler } from '@smithy/node-http-handler';
 import { KeychainError } from '../../base/errors.js';
 import { readTextFile } from '../../base/text-file.js';
 
@@ -28,7 +26,7 @@ export async function newS3Client(refusesPathStyle: boolean): Promise<S3Client> 
     throw new KeychainError('BAD_REQUEST', message);
   }
   const bundle = env['AWS_CA_BUNDLE'] || profile['ca_bundle'];
-  const agent = new RoutingAgent(
+  const requestHandler = new RoutingHandler(
     bundle ? readTextFile(bundle, `the CA bundle ${bundle}`) : undefined,
   );
   const config = {
@@ -36,7 +34,7 @@ export async function newS3Client(refusesPathStyle: boolean): Promise<S3Client> 
     ignoreCache: true,
     // A server of one's own seldom has a DNS name for each bucket.
     forcePathStyle: style === 'auto' ? Boolean(endpoint) && !refusesPathStyle : style === 'path',
-    requestHandler: { httpAgent: agent, httpsAgent: agent },
+    requestHandler,
     // Many compatible stores reject the newer checksum headers. Each object has a check of its own.
     requestChecksumCalculation: 'WHEN_REQUIRED',
     responseChecksumValidation: 'WHEN_REQUIRED',
@@ -44,36 +42,42 @@ export async function newS3Client(refusesPathStyle: boolean): Promise<S3Client> 
   return new S3Client(config);
 }
 
-/** Connects directly or through the proxy, by the host of each request: the SDK also calls STS with it. */
-class RoutingAgent extends Agent {
+type Handle = NodeHttpHandler['handle'];
+
+/** Sends each request directly or through the proxy, by its host: the SDK also calls STS with this handler. */
+class RoutingHandler {
   readonly #ca: string | undefined;
-  readonly #agents = new Map<string, HttpAgent>();
+  /** By the URL of the proxy. */
+  readonly #handlers = new Map<string | undefined, NodeHttpHandler>();
 
   constructor(ca: string | undefined) {
-    super({ keepAlive: true });
     this.#ca = ca;
   }
 
-  override connect(_: ClientRequest, options: AgentConnectOpts): HttpAgent {
-    const { secureEndpoint: isSecure, host = '', port } = options;
-    // The agent gets these options next. A proxy's agent uses its own only for the way to the proxy.
-    Object.assign(options, { ca: this.#ca });
+  handle(...[request, options]: Parameters<Handle>): ReturnType<Handle> {
+    const isSecure = request.protocol === 'https:';
+    const host = request.hostname.replace(/^\[|\]$/g, '');
+    const port = request.port ?? (isSecure ? 443 : 80);
     const proxy = proxyFor({ isSecure, host, port }, process.env);
-    const route = `${isSecure} ${proxy}`;
-    const agent = this.#agents.get(route) ?? this.#newAgent(isSecure, proxy);
-    this.#agents.set(route, agent);
-    return agent;
+    const handler = this.#handlers.get(proxy) ?? handlerFor(proxy, this.#ca);
+    this.#handlers.set(proxy, handler);
+    return handler.handle(request, options);
   }
 
-  override destroy(): void {
-    for (const agent of this.#agents.values()) agent.destroy();
+  destroy(): void {
+    for (const handler of this.#handlers.values()) handler.destroy();
   }
+}
 
-  #newAgent(isSecure: boolean, proxy: string | undefined): HttpAgent {
-    const options = { keepAlive: true, ca: this.#ca };
-    if (proxy === undefined) return isSecure ? new HttpsAgent(options) : new HttpAgent(options);
-    return isSecure ? new HttpsProxyAgent(proxy, options) : new HttpProxyAgent(proxy, options);
+function handlerFor(proxy: string | undefined, ca: string | undefined): NodeHttpHandler {
+  const options = { keepAlive: true, ca, proxyEnv: { HTTP_PROXY: proxy, HTTPS_PROXY: proxy } };
+  const agents = { httpAgent: new HttpAgent(options), httpsAgent: new HttpsAgent(options) };
+  // Node has no option for the CA of a proxy that speaks TLS itself.
+  for (const agent of Object.values(agents)) {
+    for (const key of Object.getOwnPropertySymbols(agent))
+      Object.assign(Reflect.get(agent, key)?.proxyConnectionOptions ?? {}, { ca });
   }
+  return new NodeHttpHandler(agents);
 }
 
 /** The URL of the proxy; undefined for this machine, and for the domains, addresses and networks in NO_PROXY. */
@@ -94,7 +98,8 @@ export function proxyFor(
     return rule === '*' || [`.${host}`, `.${host}:${port}`].some((name) => name.endsWith(domain));
   };
   if (proxy === '' || host === 'localhost' || rules.filter(Boolean).some(matches)) return undefined;
-  return proxy.includes('://') ? proxy : `http://${proxy}`;
+  // Node would bypass a proxy with any other scheme.
+  return proxy.replace(/^(\w+:\/\/)?/, /^https:/i.test(proxy) ? 'https://' : 'http://');
 }
 
 function isInNetwork(host: string, network: string): boolean {

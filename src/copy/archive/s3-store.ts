@@ -162,7 +162,9 @@ function ignoreAbsent(error: Error): undefined {
 /** Passes on only the code of an error: its text may quote a credential. */
 function failureOf(error: unknown, action: Action, bucket: string): KeychainError {
   const { name, code = name, message } = error as NodeJS.ErrnoException;
-  const status = (error as Partial<S3ServiceException>).$metadata?.httpStatusCode;
+  // `statusCode` is the answer of a proxy to CONNECT.
+  const { $metadata, statusCode } = error as Partial<S3ServiceException & { statusCode: number }>;
+  const status = $metadata?.httpStatusCode ?? statusCode;
   const cause = `(${String(code).slice(0, 64)}${status === undefined ? '' : `, HTTP ${status}`})`;
   const wrong = (text: string): KeychainError => new KeychainError('BAD_REQUEST', text);
   const refused = (text: string): KeychainError => new KeychainError('NOT_PERMITTED', text);

@@ -1,4 +1,4 @@
-import { Type } from '@sinclair/typebox';
+import * as Type from 'typebox';
 import { equalBytes } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { checked, parseJson } from '../../base/json-input.js';

@@ -1,4 +1,4 @@
-import { type Static, Type } from '@sinclair/typebox';
+import * as Type from 'typebox';
 import { KeychainError } from '../../base/errors.js';
 import { checked } from '../../base/json-input.js';
 import type { AuthClient } from '../../client/keychain-client.js';
@@ -66,7 +66,7 @@ export async function declaredAccounts(
 /** A forgotten line must not open all keys. */
 function declaredPermission(
   role: string,
-  { access, ...keys }: Static<typeof permission>,
+  { access, ...keys }: Type.Static<typeof permission>,
 ): Permission {
   const ways = [keys.key, keys.prefix, keys.from ?? keys.to].filter((way) => way !== undefined);
   const isHalf = (keys.from === undefined) !== (keys.to === undefined);

@@ -11,7 +11,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { stat } from 'node:fs/promises';
-import { createServer, type RequestListener } from 'node:http';
+import { createServer, type RequestListener, type Server } from 'node:http';
 import { createServer as createSecureServer } from 'node:https';
 import { type AddressInfo, connect } from 'node:net';
 import { join } from 'node:path';
@@ -212,42 +212,69 @@ t.test('a slow download outlasts the timeout, and a reader outlasts SlowDown', a
   t.ok(body.equals(await reader.get(object.name)));
 });
 
-t.test(
-  'a bucket is reached through a proxy, with a private CA and its name in the host',
-  async (t) => {
-    const dir = t.testdir();
-    await runVerb('certs', 'server/s3=bucket.s3.localhost', '--dir', dir);
-    const [cert, key] = ['s3.crt', 's3.key'].map((name) => readFileSync(join(dir, name)));
-    const urls: string[] = [];
-    const bucket = createSecureServer({ cert, key }, ({ headers, url }, response) => {
-      urls.push(`${headers.host}${url}`);
-      response.end();
-    });
-    // The proxy leads every name to the bucket on loopback.
-    const proxy = createServer().on('connect', (_, socket) => {
-      const onward = connect((bucket.address() as AddressInfo).port, '127.0.0.1');
-      socket.write('HTTP/1.1 200 OK\r\n\r\n');
-      pipeline(socket, onward, socket, () => undefined);
-    });
-    for (const server of [bucket, proxy]) {
-      await once(server.listen(0, '127.0.0.1'), 'listening');
-      t.teardown(() => server.close().closeAllConnections());
-    }
-    const { port } = proxy.address() as AddressInfo;
-    useLoopbackS3(port);
-    Object.assign(process.env, {
-      https_proxy: `127.0.0.1:${port}`,
-      no_proxy: 'other.test',
-      AWS_ENDPOINT_URL: 'https://s3.localhost',
-      AWS_S3_ADDRESSING_STYLE: 'virtual',
-    });
-    const archive = await openBucket();
-    await t.rejects(archive.put(object), /is not trusted.*AWS_CA_BUNDLE/);
-    process.env['AWS_CA_BUNDLE'] = join(dir, 'ca.crt');
-    await archive.put(object);
-    t.match(urls, [/^bucket\.s3\.localhost\/a\/path\/v1\/a\/b/]);
-  },
-);
+for (const scheme of ['http', 'https']) {
+  t.test(
+    `a bucket is reached through an ${scheme} proxy, with a password and a private CA`,
+    async (t) => {
+      const dir = t.testdir();
+      await runVerb('certs', 'server/s3=bucket.s3.localhost,127.0.0.1', '--dir', dir);
+      const [cert, key] = ['s3.crt', 's3.key'].map((name) => readFileSync(join(dir, name)));
+      const urls: string[] = [];
+      const bucket = createSecureServer({ cert, key }, ({ headers, url }, response) => {
+        urls.push(`${headers.host}${url}`);
+        response.end();
+      });
+      const login = `Basic ${btoa('ann:p@ss')}`;
+      const proxy: Server = scheme === 'http' ? createServer() : createSecureServer({ cert, key });
+      proxy.on('request', ({ headers, url = '' }, response) => {
+        if (headers['proxy-authorization'] === login) urls.push(url);
+        response.end();
+      });
+      // The proxy leads every name to the bucket on loopback.
+      proxy.on('connect', ({ headers }, socket) => {
+        if (headers['proxy-authorization'] !== login)
+          return socket.end('HTTP/1.1 407 Who?\r\n\r\n');
+        const onward = connect((bucket.address() as AddressInfo).port, '127.0.0.1');
+        socket.write('HTTP/1.1 200 OK\r\n\r\n');
+        return pipeline(socket, onward, socket, () => undefined);
+      });
+      for (const server of [bucket, proxy]) {
+        await once(server.listen(0, '127.0.0.1'), 'listening');
+        t.teardown(() => server.close().closeAllConnections());
+      }
+      const { port } = proxy.address() as AddressInfo;
+      const url = `${scheme}://ann:p%40ss@127.0.0.1:${port}`;
+      useLoopbackS3(port);
+      Object.assign(process.env, {
+        http_proxy: url,
+        https_proxy: url,
+        no_proxy: 'other.test',
+        AWS_ENDPOINT_URL: 'https://s3.localhost',
+        AWS_S3_ADDRESSING_STYLE: 'virtual',
+      });
+      const archive = await openBucket();
+      await t.rejects(archive.put(object), /is not trusted.*AWS_CA_BUNDLE/);
+      process.env['AWS_CA_BUNDLE'] = join(dir, 'ca.crt');
+      await archive.put(object);
+      process.env['https_proxy'] = url.replace('ann', 'bob');
+      await t.rejects(archive.put(object), /a proxy before it, refuses.*HTTP 407/);
+      process.env['AWS_ENDPOINT_URL'] = 'http://s3.localhost';
+      await (await openBucket()).put(object);
+      t.match(urls, [
+        /^bucket\.s3\.localhost\/a\/path\/v1\/a\/b/,
+        /^http:\/\/bucket\.s3\.localhost\/a\/path\/v1\/a\/b/,
+      ]);
+    },
+  );
+}
+
+t.test('a proxy without the scheme https speaks plain HTTP', async (t) => {
+  for (const HTTPS_PROXY of ['proxy:3128', 'HTTP://proxy:3128', 'socks5://proxy:3128'])
+    t.equal(
+      proxyFor({ isSecure: true, host: 'a.test', port: 443 }, { HTTPS_PROXY }),
+      'http://proxy:3128',
+    );
+});
 
 t.test('NO_PROXY names domains, ports and networks', async (t) => {
   const env = { HTTPS_PROXY: 'proxy:3128', NO_PROXY: '.a.test, b.test:443,192.0.2.0/24' };

@@ -7,7 +7,7 @@ import {
   ScalarType,
 } from '@bufbuild/protobuf';
 import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
-import type { TSchema } from '@sinclair/typebox';
+import type { JsonSchema } from '../../../src/base/json-input.js';
 import { MessageWriter } from '../../../src/base/message-writer.js';
 import { descriptors as ofEtcd } from '../../../src/gen/etcdserverpb/descriptors.js';
 import { descriptors as ours } from '../../../src/gen/keychaindb/v1/descriptors.js';
@@ -93,7 +93,7 @@ export function protoJsonOf(values: Values, message: DescMessage, depth = 0): ob
 /** @param root the schema that a reference means */
 export function jsonOf(
   values: Values,
-  schema: TSchema,
+  schema: JsonSchema,
   field = '',
   root = schema,
   depth = 0,
@@ -101,19 +101,19 @@ export function jsonOf(
   const {
     type,
     anyOf,
-    items,
-    properties,
+    items = {},
+    properties = {},
     required = [],
     maxProperties,
     pattern,
     contentEncoding,
   } = schema;
-  const inner = (of: TSchema, name = field, deeper = 0): unknown =>
+  const inner = (of: JsonSchema, name = field, deeper = 0): unknown =>
     jsonOf(values, of, name, root, depth + deeper);
   if (anyOf !== undefined) return inner(values.random.pick(anyOf));
   if (values.isMistyped(field)) return values.anything();
   if ('$ref' in schema) return inner(root);
-  if ('const' in schema) return schema['const'];
+  if ('const' in schema) return schema.const;
   if (type === 'array') return values.list(depth, () => inner(items));
   if (type === 'null') return null;
   if (type === 'boolean') return values.random.chance(0.5);
@@ -121,10 +121,10 @@ export function jsonOf(
   if (pattern !== undefined) return `${values.integer(field)}`;
   if (type !== 'object')
     return contentEncoding ? values.bytes(field).toString('base64') : values.text(field);
-  const all = Object.keys(properties ?? {});
+  const all = Object.keys(properties);
   const names =
     maxProperties === 1
       ? chosenOf(values, all, String)
       : all.filter((name) => (required.includes(name) ? !values.isWild(0.2) : values.has(name)));
-  return Object.fromEntries(names.map((name) => [name, inner(properties[name], name, 1)]));
+  return Object.fromEntries(names.map((name) => [name, inner(properties[name] ?? {}, name, 1)]));
 }

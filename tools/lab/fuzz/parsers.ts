@@ -6,7 +6,7 @@ import type { DescMessage } from '@bufbuild/protobuf';
 import { Txn } from '../../../src/api/json/schemas.js';
 import { noBytes } from '../../../src/base/bytes.js';
 import { KeychainError } from '../../../src/base/errors.js';
-import { checked, parseJson } from '../../../src/base/json-input.js';
+import { checked, type JsonSchema, parseJson } from '../../../src/base/json-input.js';
 import {
   kubernetesObject,
   objectLimits,
@@ -150,7 +150,7 @@ function protobuf(random: SeededRandom): void {
 
 function json(random: SeededRandom): void {
   const text = decodeText(
-    damaged(random, Buffer.from(JSON.stringify(jsonOf(valuesOf(random), Txn)))),
+    damaged(random, Buffer.from(JSON.stringify(jsonOf(valuesOf(random), Txn as JsonSchema)))),
     'file',
   );
   assert.deepEqual(checked(Txn, parseJson(text)), JSON.parse(text));
