@@ -6,6 +6,10 @@ export const keyBytesCeiling = 64 << 10;
 export const valueBytesMaxDefault = 3 << 19;
 /** The largest that a flag may allow: etcd's manual advises no more. */
 export const valueBytesCeiling = 10 << 20;
+/** Operations in a branch, and comparisons, without --max-txn-ops. */
+export const txnOperationsMax = 128;
+/** Comparisons and operations of a transaction with all transactions in it. */
+export const txnPartsMax = 4_096;
 /** Letters of the id of a node, a coordinator, a proxy. Any host name fits. */
 export const idBytesMax = 253;
 /** The largest number in a uint32 field of a message. */

@@ -27,6 +27,7 @@ import type { MeasuredScope } from './fullest-quota.js';
 import { inspect, queuesOf } from './inspect.js';
 import { nodePipelines, type ServerFollower } from './pipelines.js';
 import { haveParted, step } from './protocol/core.js';
+import { type ComparePace, comparePaceDefault } from './protocol/divergence/comparison.js';
 import type { ChainEvent } from './protocol/events.js';
 import type { ChainEffect, ChainInput } from './protocol/inputs.js';
 import { type Remembered, startState } from './protocol/start.js';
@@ -58,8 +59,9 @@ export interface NodeOptions extends StorageOptions, ReplicationOptions, Serving
   readonly sessionSilenceMs?: number;
   /** Size of a page of the index; the simulator takes small ones. */
   readonly indexPageBytes?: number;
-  /** How long the log may grow, and how slowly the node shortens it. */
-  readonly compaction?: Partial<CompactionOptions>;
+  /** The simulator takes small steps in these two jobs. */
+  readonly compaction?: Partial<Pick<CompactionOptions, 'chunkBytes' | 'unsavedMin'>>;
+  readonly compare?: Pick<ComparePace, 'scrubIntervalMs' | 'records'>;
   readonly telemetry?: NodeTelemetry;
   readonly server?: ServerFollower;
   /** Called once; after it the process must end. */
@@ -100,14 +102,15 @@ export class NodeHandle {
   #closed: Promise<void> | undefined;
 
   constructor(options: NodeOptions, remembered: Remembered, versions: VersionStore) {
-    const { identity, chainId, clock, log, records, timing, limits, notice } = options;
+    const { identity, chainId, clock, log, records, timing, settings, notice } = options;
     const { telemetry = { meter: new NodeMeter() } } = options;
-    const pace = { ...compactionDefault, ...options.compaction };
-    const rules = { limits, pace: options.compare, silenceMs: options.sessionSilenceMs };
+    const pace = { ...compactionDefault, ...settings, ...options.compaction };
     const start = {
-      ...rules,
+      limits: settings,
+      bounds: settings,
+      pace: { ...comparePaceDefault, ...settings, ...options.compare },
+      silenceMs: options.sessionSilenceMs,
       recordLevel: options.recordLevel,
-      bounds: pace.bounds,
       disk: records.space(),
     };
     const state = startState(identity, chainId, timing, clock.monotonic(), remembered, start);

@@ -10,7 +10,6 @@ import type {
 import type { Author } from '../gen/keychaindb/v1/log.js';
 import type { OfKind, Subscribers } from '../log/loop/subscribers.js';
 import { Tickets } from '../model/auth/tickets.js';
-import type { OperationLimits } from '../model/operations/limits.js';
 import { whyNotCertified } from '../model/operations/login.js';
 import { validateOperation, verbOf } from '../model/operations/lookup.js';
 import { nodePolicy, OperationStream } from '../rpc/operation-stream.js';
@@ -31,7 +30,6 @@ import { Watches } from './watches/watches.js';
 
 export interface ServingOptions extends SharedOptions {
   readonly random: Random;
-  readonly limits: OperationLimits;
 }
 
 type ServingEffect = OfKind<
@@ -122,7 +120,7 @@ export class Serving {
     for (const operation of operations) {
       const pending = this.#pending.add(operation, now, answer);
       let wrong = isClosed() ? this.#shuttingDown() : undefined;
-      if (!isWithinProcess) wrong ??= validateOperation(operation, this.#options.limits);
+      if (!isWithinProcess) wrong ??= validateOperation(operation, this.#options.settings);
       if (!isWithinProcess && !isOfProxy) wrong ??= whyNotCertified(operation);
       if (wrong !== undefined) this.#pending.settle(pending.token, wrong);
       else if (pending.operation.isRead) reads.push(pending);

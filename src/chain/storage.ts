@@ -4,7 +4,6 @@ import { heapFullShare } from '../base/process-usage.js';
 import type { ArchiveVitals, NodeVitals, ProcessHealth } from '../gen/keychaindb/v1/coordinator.js';
 import type { OfKind, Subscribers } from '../log/loop/subscribers.js';
 import type { NodeContext, SharedOptions } from './context.js';
-import { type ComparePace, comparePaceDefault } from './protocol/divergence/comparison.js';
 import { isDamaged } from './protocol/divergence/disputes.js';
 import type { ChainEffect } from './protocol/inputs.js';
 import type { SpaceReading } from './protocol/state.js';
@@ -29,8 +28,6 @@ export interface StorageOptions extends SharedOptions {
   readonly storeBytes?: () => number | undefined;
   readonly archiveVitals?: () => ArchiveVitals | undefined;
   readonly engineName?: string | undefined;
-  /** How neighbours compare their states. */
-  readonly compare?: ComparePace;
 }
 
 type StorageEffect = OfKind<
@@ -55,8 +52,7 @@ export class Storage {
 
   constructor(context: NodeContext, options: StorageOptions) {
     const { state, clock, records, versions, pace, give } = context;
-    const { compare = comparePaceDefault } = options;
-    const summaries = new LogSummaries(pace.bounds);
+    const summaries = new LogSummaries(pace);
     const stored = (): Promise<void> => this.changes.stored();
     const parts = { ...context, summaries, stored };
     this.#context = context;
@@ -77,7 +73,7 @@ export class Storage {
       stored,
     };
     this.effects = {
-      ...new StateScan(context, clock, compare, committed, give).effects,
+      ...new StateScan(context, clock, state.comparison.pace, committed, give).effects,
       storeChunk: ({ dial, chunk }) => this.installer.store(dial, chunk),
       completeInstall: ({ dial }) => this.installer.complete(dial),
     };

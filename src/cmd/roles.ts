@@ -2,7 +2,6 @@ import { combineLatest, of } from 'rxjs';
 import { dialedHere, isWildcard } from '../base/address.js';
 import { KeychainError } from '../base/errors.js';
 import { exitCodes } from '../base/exit-codes.js';
-import { comparePaceDefault } from '../chain/protocol/divergence/comparison.js';
 import { checkRestore } from '../copy/backup/restore-mark.js';
 import type { OperationLimits } from '../model/operations/limits.js';
 import type { ProtocolVersion } from '../rpc/streams/protocol-version.js';
@@ -16,9 +15,8 @@ import type {
 import type { ClientWorkers, ProcessHost, WorkersPlan } from '../server/host.js';
 import { placementOf } from '../server/placement.js';
 import { type RunningServer, startServer } from '../server/roles/server.js';
-import type { FlagsOf } from './flags/command.js';
 import type { CoordinatorFlags, NodeFlags, ProxyFlags, ServerFlags } from './flags/role-flags.js';
-import { type limitFlags, timingOf } from './flags/role-flags.js';
+import { timingOf } from './flags/role-flags.js';
 import { checkOpenAddress, guardsClients } from './flags/tls-flags.js';
 import { archiveOf, beforeFoundingOf } from './host/archive.js';
 import { checkKind, warnIfReadable, witnessDirectory } from './host/directories.js';
@@ -205,29 +203,10 @@ function raftOf(flags: CoordinatorFlags | ServerFlags): CoordinatorConfig {
 }
 
 function nodeOf(flags: Omit<NodeFlags, 'coordinators'>): NodeConfig {
-  const { dataDir, join, spare, zone, historyAge } = flags;
-  const quotaBytes = flags.quotaBytes ?? flags.quotaBackendBytes ?? 0;
-  const bounds = {
-    bytesMax: flags.logBytesMax,
-    entriesMax: flags.logEntriesMax,
-    ...(historyAge !== undefined && { historyAgeMs: historyAge }),
-    ...(flags.historyRevisions !== undefined && { historyRevisions: flags.historyRevisions }),
-    ...(quotaBytes > 0 && { quotaBytes }),
-  };
-  return {
-    dataDir,
-    join,
-    spare,
-    zone: zone || undefined,
-    limits: limitsOf(flags),
-    compaction: { bounds, share: flags.compactionShare },
-    compare: {
-      ...comparePaceDefault,
-      intervalMs: flags.compareInterval,
-      share: flags.compareShare,
-    },
-    settings: flags,
-  };
+  const { dataDir, join, spare, zone } = flags;
+  const quotaBytes = (flags.quotaBytes ?? flags.quotaBackendBytes) || undefined;
+  const settings = withValueLimit({ ...flags, quotaBytes });
+  return { dataDir, join, spare, zone: zone || undefined, settings };
 }
 
 function proxyOf(
@@ -236,13 +215,11 @@ function proxyOf(
   const { listen, cors = [], hostWhitelist = [] } = flags;
   const own = [listen, ...(flags.extraListen ?? []), ...(flags.advertiseClientUrls ?? [])];
   const pages = { origins: cors, hosts: hostWhitelist, own };
-  return { listen, limits: limitsOf(flags), pages, settings: flags, jwtKey: flags.jwtKey };
+  return { listen, pages, settings: withValueLimit(flags), jwtKey: flags.jwtKey };
 }
 
-function limitsOf(flags: FlagsOf<typeof limitFlags>): OperationLimits {
-  const { keyBytesMax, maxRequestBytes: requestBytesMax, maxTxnOps } = flags;
-  const valueBytesMax = requestBytesMax ?? flags.valueBytesMax;
-  return { keyBytesMax, valueBytesMax, requestBytesMax, txnOperationsMax: maxTxnOps };
+function withValueLimit<Settings extends OperationLimits>(settings: Settings): Settings {
+  return { ...settings, valueBytesMax: settings.maxRequestBytes ?? settings.valueBytesMax };
 }
 
 /**

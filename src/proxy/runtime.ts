@@ -24,7 +24,6 @@ import type {
 import type { RelayRequest } from '../gen/keychaindb/v1/server.js';
 import { Loop } from '../log/loop/loop.js';
 import type { OfKind, Subscribers } from '../log/loop/subscribers.js';
-import type { OperationLimits } from '../model/operations/limits.js';
 import {
   isKeyRead,
   isLocalRead,
@@ -81,7 +80,6 @@ export interface ProxyOptions {
   readonly nearWatermark$?: Observable<LogPosition | undefined> | undefined;
   /** Notices about processes of other clusters that the handshake has turned away. Errors repeat the first one. */
   readonly strangers$?: Observable<string> | undefined;
-  readonly limits: OperationLimits;
   /** By default it does. */
   readonly certificateNamesUser?: boolean;
   readonly jwtKey?: string | undefined;
@@ -293,7 +291,7 @@ class RunningProxy implements ProxyHandle {
     const { operation } = asked;
     if (this.#options.readNear === undefined || this.#closing !== undefined) return false;
     if (!isKeyRead(operation) || !goesNear(this.state, operation)) return false;
-    return validateOperation(asked, this.#options.limits) === undefined;
+    return validateOperation(asked, this.#options.settings) === undefined;
   }
 
   #readNear(asked: Operation, edge: Edge, beganAt: number, newest?: number): NearResult {
@@ -319,7 +317,7 @@ class RunningProxy implements ProxyHandle {
       return Promise.resolve(errorResult(asked.id, error));
     }
     const operation = this.#tracing?.begin(asked) ?? asked;
-    const invalid = validateOperation(asked, this.#options.limits);
+    const invalid = validateOperation(asked, this.#options.settings);
     return new Promise((answer) => {
       const now = this.#clock.monotonic();
       const caller: Caller = {

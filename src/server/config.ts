@@ -3,7 +3,6 @@ import type { ProxySettings } from '../base/settings.js';
 import type { Timing } from '../base/timing.js';
 import type { NodeOptions } from '../chain/runtime.js';
 import type { ArchiveConfig } from '../copy/archive/archiver.js';
-import type { OperationLimits } from '../model/operations/limits.js';
 import type { HealthCheck } from '../net/http/health.js';
 import type { PageRules } from '../net/http/web-pages.js';
 import type { NodePlace } from '../proxy/routing/state.js';
@@ -72,14 +71,7 @@ export interface ClusterList {
 export interface NodeConfig
   extends Pick<
     NodeOptions,
-    | 'join'
-    | 'spare'
-    | 'limits'
-    | 'compaction'
-    | 'compare'
-    | 'settings'
-    | 'sessionSilenceMs'
-    | 'indexPageBytes'
+    'join' | 'spare' | 'compaction' | 'compare' | 'settings' | 'sessionSilenceMs' | 'indexPageBytes'
   > {
   readonly dataDir: string;
   readonly zone?: string | undefined;
@@ -91,7 +83,6 @@ export interface NodeConfig
 export interface ProxyConfig {
   /** host:port for clients. */
   readonly listen: string;
-  readonly limits: OperationLimits;
   readonly pages: PageRules;
   readonly settings: ProxySettings;
   /** The hash of the private key of etcd's `--auth-token jwt` (proxy/login/jwt.ts). */

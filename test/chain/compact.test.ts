@@ -8,9 +8,9 @@ import { view } from '../support/views.js';
 
 /* R20: clients and the head make history begin later. */
 
-function chainOf(members: string, historyAgeMs?: number): PureCluster {
+function chainOf(members: string, historyAge?: number): PureCluster {
   const c = new PureCluster();
-  if (historyAgeMs !== undefined) c.bounds = { ...logBoundsDefault, historyAgeMs };
+  if (historyAge !== undefined) c.bounds = { ...logBoundsDefault, historyAge };
   c.serve(view(1, members));
   return c;
 }

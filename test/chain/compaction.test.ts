@@ -14,7 +14,7 @@ import { identityOf } from '../../tools/lab/chain/pure-node.js';
 import { ManualClock } from '../support/manual-clock.js';
 import { timing } from '../support/pure-cluster.js';
 
-const summaries = new LogSummaries(compactionDefault.bounds);
+const summaries = new LogSummaries(compactionDefault);
 
 t.test(
   'a log that can not be read for want of a file handle is made shorter later, a damaged one never',
@@ -115,7 +115,7 @@ for (const [name, fill, bytesPerSecond, diskRoomBytes, restsMs, bytesPerSlice = 
     };
     await run();
     log.reset({ generation: 1, index: 1 });
-    ledger.last = { generation: 1, index: fill * state.bounds.entriesMax };
+    ledger.last = { generation: 1, index: fill * state.bounds.logEntriesMax };
     ledger.bytes += 10 * bytesPerSecond;
     clock.stall(10_000);
     await run();

@@ -11,7 +11,7 @@ const intervalMs = 200;
 
 function cluster(): PureCluster {
   const c = new PureCluster();
-  c.pace = { ...comparePaceDefault, intervalMs };
+  c.pace = { ...comparePaceDefault, compareInterval: intervalMs };
   return c;
 }
 
@@ -104,7 +104,7 @@ t.test('a sole member with a damaged record stays, says so, and is never emptied
 
 t.test('with a share of 0 nothing is compared', async (t) => {
   const c = cluster();
-  c.pace = { ...c.pace, share: 0 };
+  c.pace = { ...c.pace, compareShare: 0 };
   c.serve(view(1, 'a b'));
   c.put('a', 'k', 'v');
   c.pass(4 * intervalMs);

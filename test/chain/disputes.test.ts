@@ -17,7 +17,7 @@ const pollsMs = 6 * timing.detectionMs;
 /** A chain with one write, in which these nodes have another state and a comparison has found that. */
 function differing(shown: View, ...odd: readonly string[]): PureCluster {
   const c = new PureCluster();
-  c.pace = { ...comparePaceDefault, intervalMs };
+  c.pace = { ...comparePaceDefault, compareInterval: intervalMs };
   const spares = shown.others.filter(({ spare }) => spare).map(({ id }) => id);
   for (const id of spares) c.start(id);
   c.serve(shown);

@@ -22,7 +22,7 @@ const emptyDown: FollowDown = {
   ...{ watermark: undefined, items: [], snapshot: undefined },
 };
 const versions = new VersionStore({} as Store, { cacheBytes: 0 });
-const pace = { share: 1, chunkBytes: 1 };
+const pace = { compactionShare: 1, chunkBytes: 1 };
 const hello: FollowUp = { header: undefined, dial: 0, message: undefined };
 
 /** The links of a middle node that has dialed its predecessor. */

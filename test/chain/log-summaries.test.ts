@@ -24,7 +24,7 @@ import { timing } from '../support/pure-cluster.js';
 import { history } from '../support/random-history.js';
 
 /** A summary has 16 entries or more. */
-const bounds = { ...compactionDefault.bounds, entriesMax: 16 * 128 };
+const bounds = { ...compactionDefault, logEntriesMax: 16 * 128 };
 const failed = (error: unknown) => t.error(error);
 
 interface Plan {
@@ -89,7 +89,7 @@ async function compact(seed: number, summaryBytes: number, { beforeStart, fill }
     ledger.historyFrom = Math.floor(share * ledger.committedRevision);
     if (fill === undefined) await compaction.reclaim();
     else {
-      state.bounds.entriesMax = (ledger.last.index - state.kept.base.id.index) / fill;
+      state.bounds.logEntriesMax = (ledger.last.index - state.kept.base.id.index) / fill;
       compaction.tick();
       while (compaction.isRunning) await new Promise(setImmediate);
     }
@@ -142,7 +142,7 @@ t.test('a base frees the summaries before it, and a snapshot frees all', async (
 });
 
 t.test('a summary of many changes ends early', async (t) => {
-  const summaries = new LogSummaries(compactionDefault.bounds);
+  const summaries = new LogSummaries(compactionDefault);
   for (let index = 0; index <= 5_000; index += 1) {
     const changes = new RecordChanges();
     changes.lease(String(index), { ttlSeconds: 1 });

@@ -35,6 +35,8 @@ import { getOf, putOf, wordOf } from '../support/operations.js';
 import { promise, timing } from '../support/pure-cluster.js';
 import { view } from '../support/views.js';
 
+const settings = { ...nodeDefaults, keyBytesMax: 16, valueBytesMax: 64 };
+
 /** A clock on a machine that can be suspended, and be slow. */
 class MovingClock extends ManualClock {
   awayMs = 0;
@@ -84,12 +86,11 @@ async function startB({ engine, hang, free } = hangingDisk(), options: Partial<N
     log,
     records,
     join: false,
-    settings: nodeDefaults,
+    settings,
     peers,
     probes: new FakeDialer(),
     links: new FakeDialer<FollowUp, FollowDown>(),
     coordinators: { addresses: [], dialer: new FakeDialer<NodeHeartbeat, CoordinatorPush>() },
-    limits: { keyBytesMax: 16, valueBytesMax: 64 },
     telemetry: { meter, sink: { record: (span) => void spans.push(span) } },
     fatal,
     ...options,
@@ -345,7 +346,7 @@ t.test('R31: a node knows the space of its disk before its first tick', async (t
 /** b is the whole chain. `now` tells what it answers in the turn of a read's arrival. */
 async function loneB(options: Partial<NodeOptions> = {}) {
   const b = await startB(hangingDisk(), {
-    limits: { keyBytesMax: 16, valueBytesMax: 1 << 20 },
+    settings: { ...settings, valueBytesMax: 1 << 20 },
     ...options,
   });
   b.say({ header: undefined, message: { $case: 'view', value: view(1, 'b') } });
@@ -446,7 +447,7 @@ t.test('only a small value that is in memory is read at once', async (t) => {
   await node.execute(putOf('k', 'v'.repeat(cheapBytesMax + 1), 60_000));
   t.equal(now(), 'later');
   await node.close();
-  const uncached = await loneB({ settings: { ...nodeDefaults, objectCacheBytes: 0 } });
+  const uncached = await loneB({ settings: { ...settings, objectCacheBytes: 0 } });
   t.equal(uncached.now(), 'later');
   await uncached.node.close();
 });

@@ -4,7 +4,6 @@ import { noBytes } from '../../src/base/bytes.js';
 import { KeychainError } from '../../src/base/errors.js';
 import { systemRandom } from '../../src/base/random.js';
 import { nodeDefaults } from '../../src/base/settings.js';
-import { comparePaceDefault } from '../../src/chain/protocol/divergence/comparison.js';
 import {
   partOfKeys,
   partOfLease,
@@ -32,7 +31,6 @@ import type { EventLog } from '../../src/log/event-log.js';
 import { openLog } from '../../src/log/open-log.js';
 import type { Records } from '../../src/log/records.js';
 import { rangeOfName } from '../../src/model/operations/key-range.js';
-import { operationLimitsDefault } from '../../src/model/operations/limits.js';
 import type { Asked } from '../../src/model/operations/operation.js';
 import { type Transaction, txnRequestOf } from '../../src/model/operations/transaction.js';
 import { MemoryEngine } from '../../tools/lab/base/memory-engine.js';
@@ -71,14 +69,12 @@ class Alone {
         peers: new FakeDialer(),
         probes: new FakeDialer(),
         links: new FakeDialer(),
-        settings: { ...nodeDefaults, objectCacheBytes: 0 },
+        settings: { ...nodeDefaults, objectCacheBytes: 0, compareInterval: intervalMs },
       },
       timing: { ...timing, electionMs: 300 },
       log: this.log,
       records: this.records,
       coordinators: { addresses: [], dialer: new FakeDialer() },
-      limits: operationLimitsDefault,
-      compare: { ...comparePaceDefault, intervalMs },
     });
     const peer = new FakeChannel('b', { message: () => undefined, closed: () => undefined });
     const value = view(1, 'a');

@@ -57,9 +57,12 @@ t.test('a base is due when enough of the log lies before history', async (t) => 
   c.serve(view(1, 'a'));
   for (let i = 1; i <= 4; i += 1) c.put('a', `k${i}`, `v${i}`);
   const { state } = c.node('a');
-  const isDue = (historyFrom: number, entriesMax: number, deadBytes = 0): boolean => {
+  const isDue = (historyFrom: number, logEntriesMax: number, deadBytes = 0): boolean => {
     const ledger = { ...state.ledger, historyFrom };
-    return isBaseDue({ ...state, ledger, bounds: { bytesMax: 1e9, entriesMax } }, deadBytes);
+    return isBaseDue(
+      { ...state, ledger, bounds: { ...logBoundsDefault, logBytesMax: 1e9, logEntriesMax } },
+      deadBytes,
+    );
   };
   t.notOk(isDue(1, 4, 1e9), 'history needs everything');
   t.ok(isDue(3, 8));
@@ -81,13 +84,13 @@ t.test('the log stays for a follower that needs it, up to twice its bound', asyn
     },
     acked: undefined,
   };
-  const bounds = { bytesMax: 1e9, entriesMax: 2 };
+  const bounds = { ...logBoundsDefault, logBytesMax: 1e9, logEntriesMax: 2 };
   t.equal(droppable({ ...state, down: undefined })?.id.index, 6);
   const unlinked = {
     ...state,
     seen: view(2, 'a b~sync'),
     down: undefined,
-    bounds: { bytesMax: 1, entriesMax: 1 },
+    bounds: { ...logBoundsDefault, logBytesMax: 1, logEntriesMax: 1 },
   };
   t.equal(
     droppable(unlinked),
@@ -101,9 +104,9 @@ t.test('the log stays for a follower that needs it, up to twice its bound', asyn
   const longer = { ...ledger, last: { generation: 1, index: 9 } };
   t.equal(droppable({ ...state, down, bounds, ledger: longer })?.id.index, 6, '5 are more');
   const bytesMax = (ledger.bytes - kept.start.bytes) / 2;
-  t.equal(droppable({ ...state, down, bounds: { ...bounds, bytesMax } }), undefined);
+  t.equal(droppable({ ...state, down, bounds: { ...bounds, logBytesMax: bytesMax } }), undefined);
   t.equal(
-    droppable({ ...state, down, bounds: { ...bounds, bytesMax: bytesMax - 1 } })?.id.index,
+    droppable({ ...state, down, bounds: { ...bounds, logBytesMax: bytesMax - 1 } })?.id.index,
     6,
   );
 });
@@ -250,7 +253,7 @@ t.test('R17: a member that counts for commits is given no snapshot', async (t) =
 
 t.test('R17: the log stays for a member that joins, however short it may be', async (t) => {
   const c = new PureCluster();
-  c.bounds = { ...logBoundsDefault, entriesMax: 1 };
+  c.bounds = { ...logBoundsDefault, logEntriesMax: 1 };
   c.serve(view(1, 'a'));
   c.start('b');
   c.show(view(2, 'a b~sync'), 'a', 'b');

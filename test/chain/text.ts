@@ -131,7 +131,7 @@ export class ChainText implements TextWorld {
 /** Messages wait until the text delivers them, but for promises. */
 class TextCluster extends PureCluster {
   override beats = false;
-  override pace = { ...comparePaceDefault, share: 0 };
+  override pace = { ...comparePaceDefault, compareShare: 0 };
   /** Links on which messages wait, e.g. `a>b`. */
   readonly links = new Set<string>();
   /** Events and answers since the last result. */

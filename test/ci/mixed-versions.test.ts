@@ -1,7 +1,6 @@
 import t from 'tap';
 import type { StatusReport } from '../../src/api/status/report.js';
 import { pause, systemClock } from '../../src/base/clock.js';
-import { keyBytesMaxDefault, valueBytesMaxDefault } from '../../src/base/limits.js';
 import { nodeDefaults } from '../../src/base/settings.js';
 import { timingDefault } from '../../src/base/timing.js';
 import type { NodeFlags } from '../../src/cmd/flags/role-flags.js';
@@ -23,10 +22,8 @@ async function startNode(id: string, protocol: { major: number; minor: number })
     ...nodeDefaults,
     ...{ id, dataDir, listen: '127.0.0.1:0', http: '127.0.0.1:0', join: true },
     coordinators: coordinators.map(({ grpc }) => grpc),
-    ...{ keyBytesMax: keyBytesMaxDefault, valueBytesMax: valueBytesMaxDefault },
-    ...{ otlpProtocol: 'http', traceContent: 0, compareInterval: 60_000, compareShare: 0.02 },
+    ...{ otlpProtocol: 'http', traceContent: 0 },
     ...{ slow: 1_000, logLevel: 'info', objectCacheBytes: 0 },
-    ...{ logBytesMax: 256 << 20, logEntriesMax: 1_000_000, compactionShare: 0.2 },
     ...{ slowMemberMs: 0, spare: false, tlsMinVersion: 'TLS1.3' },
   };
   const script = `import { runNode } from ${JSON.stringify(new URL('../../src/cmd/roles.js', import.meta.url).href)};

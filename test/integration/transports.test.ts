@@ -114,8 +114,8 @@ const server = await startServer(
       snapshotEntries: 1_000,
       keptEntries: 100,
     },
-    node: { dataDir, join: true, limits, settings: nodeDefaults },
-    proxy: { listen: '127.0.0.1:0', limits, pages: noPages, settings: proxyDefaults },
+    node: { dataDir, join: true, settings: { ...nodeDefaults, ...limits } },
+    proxy: { listen: '127.0.0.1:0', pages: noPages, settings: { ...proxyDefaults, ...limits } },
   },
   {
     ...host,

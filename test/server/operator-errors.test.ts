@@ -1,5 +1,4 @@
 import t, { type Test } from 'tap';
-import { logBoundsDefault } from '../../src/chain/protocol/limits.js';
 import { ErringOperator, operatorErrors } from '../../tools/lab/sim/erring-operator.js';
 import { Script } from '../../tools/lab/sim/script.js';
 import { seed as first } from '../support/seed.js';
@@ -59,7 +58,7 @@ simulated(
   },
 );
 
-const shortLog = { bounds: { ...logBoundsDefault, entriesMax: 4 }, share: 1, chunkBytes: 1 };
+const shortLog = { logEntriesMax: 4, compactionShare: 1, chunkBytes: 1 };
 
 simulated(
   'the survivor of a state transfer has its former data',
@@ -100,7 +99,7 @@ simulated(
 
 simulated(
   'a replica that loses power when it is ready has its commits',
-  [1, { compaction: { bounds: logBoundsDefault } }],
+  [1, { compaction: {} }],
   async (world, _, t) => {
     const { revision } = world.ghost;
     const replica = world.add('s4', { isSpare: true });

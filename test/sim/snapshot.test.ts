@@ -20,9 +20,9 @@ import type { Place } from '../../tools/lab/sim/machine.js';
 import { compareWithReplay } from '../../tools/lab/sim/replicas.js';
 
 /** Bases after every few entries, of several chunks. */
-const compaction: CompactionOptions = {
-  bounds: { ...logBoundsDefault, entriesMax: 10 },
-  share: 1,
+const compaction: Partial<CompactionOptions> = {
+  logEntriesMax: 10,
+  compactionShare: 1,
   chunkBytes: 100,
   unsavedMin: 4,
 };
@@ -33,10 +33,10 @@ class Chain {
   readonly cluster: SimCluster;
   #seq = 0;
 
-  constructor(seed: number, bounds = compaction.bounds) {
+  constructor(seed: number, bounds: Partial<CompactionOptions> = {}) {
     const random = new SeededRandom(seed);
     const sizes = { coordinators: 1, nodes: 2, proxies: 1 };
-    this.cluster = new SimCluster({ ...sizes, random, compaction: { ...compaction, bounds } });
+    this.cluster = new SimCluster({ ...sizes, random, compaction: { ...compaction, ...bounds } });
     this.cluster.startAll();
   }
 
@@ -392,7 +392,7 @@ t.test('a base that was being made when the process ended is no base', async (t)
 });
 
 t.test('R20: a running list keeps its state through a compaction, for a minute', async (t) => {
-  const chain = new Chain(5, { ...logBoundsDefault, entriesMax: 80 });
+  const chain = new Chain(5, { logEntriesMax: 80 });
   const pass = (ms: number): Promise<void> => {
     const end = chain.cluster.schedule.now + ms;
     return chain.until(() => chain.cluster.schedule.now >= end);

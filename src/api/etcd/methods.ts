@@ -253,8 +253,8 @@ function statusOf({ ending }: Call): status {
 const overheadBytes = 512 << 10;
 
 /** Without its own flag a request may be as large as a value, and never less than etcd's default. */
-function requestBytesOf({ requestBytesMax, valueBytesMax }: OperationLimits): number {
-  return requestBytesMax ?? Math.max(valueBytesMax, valueBytesMaxDefault);
+function requestBytesOf({ maxRequestBytes, valueBytesMax }: OperationLimits): number {
+  return maxRequestBytes ?? Math.max(valueBytesMax, valueBytesMaxDefault);
 }
 
 function tooLarge(bytes: number, requestBytesMax: number): EtcdError {

@@ -1,6 +1,6 @@
 import { toMapKey } from '../../base/bytes.js';
+import { txnOperationsMax, txnPartsMax } from '../../base/limits.js';
 import type { DeleteRangeRequest, RequestOp, TxnRequest } from '../../gen/etcdserverpb/kv.js';
-import { txnOperationsMax, txnPartsMax } from '../../model/operations/txn-check.js';
 import { etcdError } from './errors.js';
 import { checkKey } from './keys.js';
 import { checkRange } from './range-plan.js';

@@ -46,7 +46,7 @@ import {
  */
 
 export function txn(call: EtcdCall, request: TxnRequest): Promise<TxnResponse | readonly Piece[]> {
-  checkTxn(request, call.limits.txnOperationsMax);
+  checkTxn(request, call.limits.maxTxnOps);
   const { success, failure } = request;
   if (!success.every(isSerializable) || !failure.every(isSerializable))
     return answer(call, request, {});

@@ -1,19 +1,10 @@
+import type { logSettings, SettingsOf } from '../../base/settings.js';
 import type { EntryId } from '../../gen/keychaindb/v1/log.js';
 import { origin } from '../../log/event-log.js';
 import { emptyRevision } from './fold.js';
 
 /** The last resort for history that nobody compacts: when its log passes a bound, the head gives up the older half. */
-export interface LogBounds {
-  /** Bytes of blocks. */
-  readonly bytesMax: number;
-  readonly entriesMax: number;
-  /** Milliseconds after which the head compacts a state; absent: when the log is full. */
-  readonly historyAgeMs?: number;
-  /** Revisions that the head keeps when it compacts at intervals; absent: it does not. */
-  readonly historyRevisions?: number;
-  /** Bytes of all kept versions at which the head refuses more (R31); absent: no quota. */
-  readonly quotaBytes?: number;
-}
+export type LogBounds = SettingsOf<typeof logSettings>;
 
 /** A place in the log: the end of a block. */
 export interface LogMark {

@@ -1,5 +1,6 @@
 import { deadlineMsMax } from '../../base/limits.js';
 import { memoryBounds } from '../../base/memory-bounds.js';
+import { defaultsOf, logSettings } from '../../base/settings.js';
 
 /** Bytes of staged, uncommitted entries at a head before it answers OVERLOADED. */
 export const stagedBytesMax = memoryBounds.staged.all;
@@ -51,5 +52,4 @@ export const creditBytesMax = 4 << 20;
 export const joinLagBytes = 64 << 10;
 /** Milliseconds that wall and monotonic clock may part between two ticks before all read leases are dropped. */
 export const clockMarginMs = 100;
-/** The last resort for history that nobody compacts. A start reads all of it. */
-export const logBoundsDefault = { bytesMax: 4 * 2 ** 30, entriesMax: 10_000_000 };
+export const logBoundsDefault = defaultsOf(logSettings);

@@ -29,8 +29,7 @@ export interface CheckpointParts {
   readonly give: (input: ChainInput) => void;
 }
 
-export interface CheckpointOptions {
-  readonly bounds: LogBounds;
+export interface CheckpointOptions extends LogBounds {
   /** Bytes of the records in one chunk; one record may be larger. */
   readonly chunkBytes: number;
 }
@@ -182,10 +181,10 @@ export class Checkpointer {
 
   /** The end of the log stays for a follower that was away, as far as it costs less than a snapshot would. */
   #isInTail(end: EntryId, bytesThrough: number): boolean {
-    const { bytesMax, entriesMax } = this.#options.bounds;
-    const tailBytes = Math.min(bytesMax, this.#parts.versions.index.live.bytes) / 4;
+    const { logBytesMax, logEntriesMax } = this.#options;
+    const tailBytes = Math.min(logBytesMax, this.#parts.versions.index.live.bytes) / 4;
     const { bytes, last } = this.#throttle.ledger;
-    return bytes - bytesThrough < tailBytes && last.index - end.index < entriesMax / 4;
+    return bytes - bytesThrough < tailBytes && last.index - end.index < logEntriesMax / 4;
   }
 }
 

@@ -14,20 +14,16 @@ import {
 import { logBoundsDefault } from '../protocol/limits.js';
 import { chunkBytesMax, deleteRecords } from './base.js';
 import { Checkpointer, type CheckpointOptions, type CheckpointParts } from './checkpointer.js';
-import { compactionShareDefault } from './limits.js';
 import { Throttle } from './throttle.js';
 import { holdMs } from './version-store.js';
 
 export interface CompactionOptions extends CheckpointOptions {
-  /** Share of the time for making a checkpoint, feeding a snapshot and deleting dropped records. */
-  readonly share: number;
   /** The index is not saved for fewer versions: a start reads 131,072 records in about two seconds. */
   readonly unsavedMin: number;
 }
 
 export const compactionDefault: CompactionOptions = {
-  bounds: logBoundsDefault,
-  share: compactionShareDefault,
+  ...logBoundsDefault,
   chunkBytes: chunkBytesMax,
   unsavedMin: 1 << 17,
 };
@@ -57,7 +53,7 @@ export class Compaction {
   constructor(parts: CompactionParts, options: CompactionOptions) {
     this.#parts = parts;
     this.#options = options;
-    this.#throttle = new Throttle(parts, options.share);
+    this.#throttle = new Throttle(parts, options.compactionShare);
     this.#checkpointer = new Checkpointer(parts, options, this.#throttle);
     // An earlier process has swept at least this much.
     const usedBytes = parts.versions.index.bytes + parts.state.ledger.stagedBytes;

@@ -72,10 +72,10 @@ export class LogSummaries {
   }
 
   #isLong(after: LogMark, end: LogMark): boolean {
-    const { bytesMax, entriesMax } = this.#bounds;
+    const { logBytesMax, logEntriesMax } = this.#bounds;
     return (
-      end.bytes - after.bytes >= bytesMax / summariesOfFullLog ||
-      end.id.index - after.id.index >= entriesMax / summariesOfFullLog
+      end.bytes - after.bytes >= logBytesMax / summariesOfFullLog ||
+      end.id.index - after.id.index >= logEntriesMax / summariesOfFullLog
     );
   }
 

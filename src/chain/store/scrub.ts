@@ -106,7 +106,8 @@ export class Scrubber {
   }
 
   get #intervalMs(): number {
-    const { intervalMs, scrubIntervalMs = intervalMs } = this.#parts.state.comparison.pace;
+    const { compareInterval, scrubIntervalMs = compareInterval } =
+      this.#parts.state.comparison.pace;
     return scrubIntervalMs;
   }
 
@@ -119,10 +120,10 @@ export class Scrubber {
       return;
     }
     if (this.#isClosed || incomplete || removed || findings.damage !== undefined) return;
-    const { share } = comparison.pace;
-    if (isWanted ? now < this.#checkAt : share <= 0 || now < this.#scrubAt) return;
+    const { compareShare } = comparison.pace;
+    if (isWanted ? now < this.#checkAt : compareShare <= 0 || now < this.#scrubAt) return;
     const check = isWanted ? findings.checksWanted : 0;
-    const pass = new Pass(this.#parts, isWanted ? selfCheckShare : share / 2);
+    const pass = new Pass(this.#parts, isWanted ? selfCheckShare : compareShare / 2);
     this.#running = { pass, check, done: this.#run(pass, check) };
   }
 

@@ -67,7 +67,7 @@ export interface LinkParts {
   readonly versions: VersionStore;
   readonly notice?: ((text: string) => void) | undefined;
   /** `share` of the time for feeding a follower that catches up. */
-  readonly pace: { readonly share: number; readonly chunkBytes: number };
+  readonly pace: { readonly compactionShare: number; readonly chunkBytes: number };
   give(input: ChainInput): void;
 }
 
@@ -266,7 +266,7 @@ export class Links {
       },
       failed,
     });
-    const pace = new Pace(clock, options.share);
+    const pace = new Pace(clock, options.compactionShare);
     this.#feeds.set(link, { forwarder, pace });
     if (common === undefined) {
       const { epochRanges } = state.ledger;

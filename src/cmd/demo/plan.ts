@@ -4,19 +4,14 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { toHex } from '../../base/bytes.js';
 import { systemRandom } from '../../base/random.js';
+import { limitSettings } from '../../base/settings.js';
 import { freePorts } from '../../net/socket/free-ports.js';
 import { coordinatorsMax } from '../../server/bootstrap/intent.js';
 import type { FlagTable } from '../flags/command.js';
 import { optionsOf } from '../flags/command.js';
 import type { DemoFlags } from '../flags/role-flags.js';
-import {
-  cacheFlags,
-  compactionFlags,
-  limitFlags,
-  telemetryFlags,
-  timingFlags,
-  workersFlags,
-} from '../flags/role-flags.js';
+import { demoNodeFlags, telemetryFlags, timingFlags, workersFlags } from '../flags/role-flags.js';
+import { settingFlags } from '../flags/setting-flags.js';
 import { directories } from '../host/directories.js';
 import { tlsArgs } from './tls.js';
 
@@ -171,13 +166,13 @@ async function portsFrom(count: number): Promise<Ports> {
   return (first, distance) => `127.0.0.1:${first === 0 ? free.pop() : first + distance}`;
 }
 
-const ofNodes = { ...timingFlags(), ...limitFlags, ...compactionFlags, ...cacheFlags };
+const ofNodes = { ...timingFlags(), ...demoNodeFlags };
 
 /** The flags that the demo has in common with each role, besides those of telemetry. */
 const sharedFlags: Record<DemoProcess['role'], FlagTable> = {
   coordinator: timingFlags(),
   node: ofNodes,
-  proxy: { ...timingFlags(), ...limitFlags, ...workersFlags },
+  proxy: { ...timingFlags(), ...settingFlags(limitSettings), ...workersFlags },
   server: { ...ofNodes, ...workersFlags },
 };
 

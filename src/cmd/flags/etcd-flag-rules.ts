@@ -1,7 +1,6 @@
 import { endpointOf, isWildcard } from '../../base/address.js';
-import { valueBytesCeiling } from '../../base/limits.js';
+import { txnPartsMax, valueBytesCeiling } from '../../base/limits.js';
 import { durationIn, switchIn } from '../../base/typed-values.js';
-import { txnPartsMax } from '../../model/operations/txn-check.js';
 import { isBareNumber, list } from './parsers.js';
 
 /*

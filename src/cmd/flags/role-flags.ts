@@ -1,16 +1,6 @@
-import {
-  keyBytesCeiling,
-  keyBytesMaxDefault,
-  valueBytesCeiling,
-  valueBytesMaxDefault,
-} from '../../base/limits.js';
-import { nodeSettings, proxySettings } from '../../base/settings.js';
+import { limitSettings, logSettings, nodeSettings, proxySettings } from '../../base/settings.js';
 import type { Timing } from '../../base/timing.js';
 import { slowMemberMsDefault, timingDefault } from '../../base/timing.js';
-import { comparePaceDefault } from '../../chain/protocol/divergence/comparison.js';
-import { logBoundsDefault } from '../../chain/protocol/limits.js';
-import { compactionShareDefault } from '../../chain/store/limits.js';
-import { txnOperationsMax, txnPartsMax } from '../../model/operations/txn-check.js';
 import { keptEntriesDefault, snapshotEntriesDefault } from '../../raft/limits.js';
 import { logLevels } from '../../telemetry/log-levels.js';
 import { archiveFlags, foundingFlags } from './archive-flags.js';
@@ -83,60 +73,7 @@ export function timingOf(flags: TimingFlags): Timing {
   return { heartbeatMs, detectionMs, readLeaseMs, drift, electionMs, slowMemberMs };
 }
 
-/** The same on every node and proxy of a cluster. */
-export const limitFlags = {
-  '--key-bytes-max <bytes>': {
-    help: 'Refuse longer keys. The limit may be up to 64KiB.',
-    parse: size(1, keyBytesCeiling),
-    default: keyBytesMaxDefault,
-  },
-  '--value-bytes-max <bytes>': {
-    help: 'Refuse larger values. The limit may be up to 10MiB.',
-    parse: size(1, valueBytesCeiling),
-    default: valueBytesMaxDefault,
-  },
-  '--max-request-bytes <bytes>': {
-    help: "Refuse larger requests in etcd's API. This also sets --value-bytes-max.",
-    parse: size(1, valueBytesCeiling),
-  },
-  '--max-txn-ops <count>': {
-    help: `Allow this many comparisons in a transaction, and as many operations in each branch. The default is ${txnOperationsMax}.`,
-    parse: wholeNumber(1, txnPartsMax),
-  },
-} as const;
-
-export const cacheFlags = settingFlags({ objectCacheBytes: nodeSettings.objectCacheBytes });
-
-/** How far a node's log may grow. */
-export const compactionFlags = {
-  '--log-bytes-max <bytes>': {
-    help: 'Compact the older half of the history when the log exceeds this size.',
-    parse: size(1 << 20),
-    default: logBoundsDefault.bytesMax,
-    defaultText: '4GiB',
-  },
-  '--log-entries-max <count>': {
-    help: 'Compact the older half of the history when the log has more entries than this.',
-    parse: wholeNumber(2),
-    default: logBoundsDefault.entriesMax,
-  },
-  '--history-age <duration>': {
-    help: 'Compact revisions older than this, such as 1h. By default they stay until the log is full.',
-    parse: durationTo(365 * 86_400_000, '365d', 1_000),
-  },
-  '--history-revisions <count>': {
-    help: 'Compact all but this many revisions every five minutes, and sooner if space is short.',
-    parse: wholeNumber(1),
-  },
-  '--compaction-share <part>': {
-    help: 'Spend this fraction of the time on checkpoints, freeing space and members that catch up.',
-    parse: part(0.01, 1),
-    default: compactionShareDefault,
-  },
-  '--quota-bytes <bytes>': {
-    help: 'Refuse writes that would grow the data and its history beyond this size. By default, and with 0, there is no quota.',
-    parse: size(0),
-  },
+const quotaAliasFlags = {
   '--quota-backend-bytes <bytes>': {
     help: "This is etcd's name for --quota-bytes.",
     parse: size(0),
@@ -144,17 +81,11 @@ export const compactionFlags = {
   },
 } as const;
 
-const compareFlags = {
-  '--compare-interval <time>': {
-    help: 'Wait this long between two background checks of the store, and between two comparisons with a neighbour.',
-    parse: durationTo(86_400_000, '24h'),
-    default: comparePaceDefault.intervalMs,
-  },
-  '--compare-share <part>': {
-    help: 'Spend this fraction of the time on background checks and comparisons; 0 turns both off.',
-    parse: part(0, 1),
-    default: comparePaceDefault.share,
-  },
+/** The settings that the demo passes on to its nodes. */
+export const demoNodeFlags = {
+  ...settingFlags({ ...limitSettings, objectCacheBytes: nodeSettings.objectCacheBytes }),
+  ...settingFlags(logSettings),
+  ...quotaAliasFlags,
 } as const;
 
 const spareFlags = {
@@ -329,9 +260,8 @@ export const serverFlags = {
     ...pageFlags,
     ...workersFlags,
   }),
-  ...under('Limits', limitFlags),
-  ...under('Storage', { ...compactionFlags, ...compareFlags, ...raftFlags }),
   ...settingFlags({ ...nodeSettings, ...proxySettings }, { hasHeadings: true }),
+  ...under('Storage', { ...quotaAliasFlags, ...raftFlags }),
   ...under('Timeouts', timingFlags()),
   ...under('Logs and traces', telemetryFlags),
 } as const;
@@ -365,10 +295,8 @@ export const nodeFlags = {
   ...spareFlags,
   ...coordinatorsFlags,
   ...timingFlags(),
-  ...compareFlags,
-  ...limitFlags,
   ...settingFlags(nodeSettings),
-  ...compactionFlags,
+  ...quotaAliasFlags,
   ...archiveFlags,
   ...telemetryFlags,
   ...tlsFlags,
@@ -383,7 +311,6 @@ export const proxyFlags = {
   ...coordinatorsFlags,
   ...settingFlags(proxySettings),
   ...timingFlags(),
-  ...limitFlags,
   ...telemetryFlags,
   ...tlsFlags,
 } as const;
@@ -439,9 +366,7 @@ export const demoFlags = {
   ...workersFlags,
   // The processes of a demo share one machine with many others, so pauses are longer, and nobody waits for the last tenth of a second.
   ...timingFlags({ ...timingDefault, detectionMs: 3_000, readLeaseMs: 500, electionMs: 1_000 }),
-  ...limitFlags,
-  ...cacheFlags,
-  ...compactionFlags,
+  ...demoNodeFlags,
   ...telemetryFlags,
 } as const;
 

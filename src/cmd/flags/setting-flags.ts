@@ -2,11 +2,11 @@ import {
   type DurationSetting,
   millisecondsIn,
   type Setting,
-  type SettingsOf,
   type SettingTable,
+  type SwitchSetting,
 } from '../../base/settings.js';
 import type { FlagSpec } from './command.js';
-import { durationTo, isBareNumber, size } from './parsers.js';
+import { durationTo, isBareNumber, part, size, wholeNumber } from './parsers.js';
 
 /* Turns the rows of base/settings.ts into flags. */
 
@@ -17,12 +17,9 @@ type Hyphenated<Name> = Name extends `${infer First}${infer Rest}`
 type SettingFlags<Table extends SettingTable> = {
   readonly [Name in keyof Table as `--${Hyphenated<Name>}`]: {
     readonly help: string;
-    readonly default: SettingsOf<Table>[Name];
-    readonly parse: (text: string) => SettingsOf<Table>[Name];
-  };
+    readonly parse: (text: string) => Table[Name] extends SwitchSetting ? boolean : number;
+  } & Pick<Table[Name], keyof Table[Name] & 'default'>;
 };
-
-const placeholders = { switch: '', size: ' <bytes>', duration: ' <duration>' } as const;
 
 export function settingFlags<Table extends SettingTable>(
   table: Table,
@@ -33,7 +30,7 @@ export function settingFlags<Table extends SettingTable>(
     const { help, heading, default: value, defaultText } = row;
     const shown = { ...(hasHeadings && { heading }), ...(defaultText && { defaultText }) };
     return [
-      `--${flag}${placeholders[row.kind]}`,
+      row.kind === 'switch' ? `--${flag}` : `--${flag} <${row.kind}>`,
       { help, default: value, ...shown, ...parserOf(row) },
     ];
   });
@@ -44,9 +41,14 @@ function parserOf(row: Setting): Pick<FlagSpec, 'parse'> {
   switch (row.kind) {
     case 'switch':
       return {};
-    case 'size':
-      return { parse: size(0, row.bytesMax) };
+    case 'bytes':
+      return { parse: size(...row.range) };
+    case 'count':
+      return { parse: wholeNumber(...row.range) };
+    case 'part':
+      return { parse: part(row.range[0], row.range[1] ?? 1) };
     case 'duration':
+    case 'time':
       return { parse: durationParser(row) };
   }
 }

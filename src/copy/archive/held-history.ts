@@ -52,10 +52,10 @@ export class HeldHistory {
     const { bounds, space, ledger } = state;
     if (revision >= ledger.historyFrom) return true;
     const { bytes, entries } = this.#heldFrom(revision);
-    const bytesMax = Math.min(bounds.bytesMax, bounds.quotaBytes ?? Infinity);
+    const bytesMax = Math.min(bounds.logBytesMax, bounds.quotaBytes ?? Infinity);
     const isNegligible =
       bytes <= Math.min(negligibleBytesMax, negligibleShare * bytesMax) &&
-      entries <= negligibleShare * bounds.entriesMax;
+      entries <= negligibleShare * bounds.logEntriesMax;
     if (isNegligible) return true;
     const isShort = space.alarm !== undefined || space.reading.isHeapFull === true;
     return !(isShort || fillOf(state) > 1) && bytes <= bytesLeft(state);

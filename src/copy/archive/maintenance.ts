@@ -238,8 +238,8 @@ export class Maintenance {
       restedAt += writes;
       const { ledger, bounds } = node.state;
       const written = Math.max(
-        (ledger.bytes - bytes) / bounds.bytesMax,
-        (restedAt - at.index) / bounds.entriesMax,
+        (ledger.bytes - bytes) / bounds.logBytesMax,
+        (restedAt - at.index) / bounds.logEntriesMax,
       );
       const mayRest = writes > 0 && written < restingLogShare;
       // Cached values are read without I/O, so the event loop needs a turn in any case.

@@ -1,16 +1,11 @@
 import { badRequest, KeychainError } from '../../base/errors.js';
 import { idBytesMax, keyBytesMaxDefault, valueBytesMaxDefault } from '../../base/limits.js';
+import type { limitSettings, SettingsOf } from '../../base/settings.js';
 import type { Keys } from '../../gen/keychaindb/v1/kv.js';
 import type { RequestId } from '../../gen/keychaindb/v1/log.js';
 
-/** Limits on what a client sends, in bytes; each has a flag. */
-export interface OperationLimits {
-  readonly keyBytesMax: number;
-  readonly valueBytesMax: number;
-  /** Of a whole request of etcd's API. */
-  readonly requestBytesMax?: number | undefined;
-  /** Not bytes: the length of each list in a transaction. */
-  readonly txnOperationsMax?: number | undefined;
+/** Limits on what a client sends. */
+export interface OperationLimits extends SettingsOf<typeof limitSettings> {
   /** Only the simulator sets this: keys that the deletions of ranges name in one entry (branch.ts). */
   readonly namedDeletionsMax?: number;
 }

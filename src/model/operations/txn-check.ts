@@ -1,5 +1,6 @@
 import { toMapKey } from '../../base/bytes.js';
 import { badRequest, KeychainError } from '../../base/errors.js';
+import { txnOperationsMax, txnPartsMax } from '../../base/limits.js';
 import {
   type Compare,
   type Keys,
@@ -12,10 +13,7 @@ import type { Named } from './key-value.js';
 import { leaseIdFault, noLease } from './lease.js';
 import { type OperationLimits, validateKeys } from './limits.js';
 
-/** Operations in a branch, and comparisons, without --max-txn-ops. */
-export const txnOperationsMax = 128;
-/** Comparisons and operations of a transaction with all transactions in it, and how deep they nest. */
-export const txnPartsMax = 4_096;
+/** How deep transactions nest. */
 export const txnDepthMax = 16;
 
 type Branch = 'success' | 'failure';
@@ -53,7 +51,7 @@ class Check {
 
   txn(txn: TxnNested, depth: number): KeychainError | undefined {
     if (depth > txnDepthMax) return nestedTooDeeply();
-    const { txnOperationsMax: lengthMax = txnOperationsMax } = this.#limits;
+    const { maxTxnOps: lengthMax = txnOperationsMax } = this.#limits;
     for (const field of ['compare', 'success', 'failure'] as const) {
       const { length } = txn[field];
       this.#parts += length;

@@ -92,7 +92,7 @@ export class NodeRole {
   #onLeft: (leaving: Promise<void> | undefined) => void = () => undefined;
 
   constructor(plan: NodePlan, config: ServerConfig, host: Host) {
-    const { folder, limits } = plan;
+    const { folder, settings } = plan;
     const { id, engine } = folder;
     const { clock } = host;
     const { metrics } = host.telemetry;
@@ -121,7 +121,7 @@ export class NodeRole {
     this.methods = nodeMethods(() => {
       if (this.#current !== undefined) return this.#current;
       throw new KeychainError('NOT_SERVING', `${id} is starting`);
-    }, limits).concat(this.#archiver.methods);
+    }, settings).concat(this.#archiver.methods);
   }
 
   /** The present incarnation; undefined before the first one. */

@@ -158,7 +158,6 @@ export class ProxyRole {
       readNear: here && ((operation, newest) => here.node.current?.readNow(operation, newest)),
       nearWatermark$: here?.node.watermark$,
       strangers$: here === undefined ? strangersOf(host) : undefined,
-      limits: plan.limits,
       settings: plan.settings,
       jwtKey: plan.jwtKey,
       certificateNamesUser: certificateNamesUser(host.clientAuth),
@@ -225,7 +224,7 @@ export class ProxyRole {
   /** Serves clients. @param own the telemetry service of the process */
   async listen(own: TelemetryServiceOptions): Promise<Listener> {
     const { proxy, watches, cluster, storedStatus } = this;
-    const { listen: address, limits, pages } = this.#plan;
+    const { listen: address, settings: limits, pages } = this.#plan;
     const { clock, telemetry, siblings } = this.#host;
     const { audit, metrics, slowMs } = telemetry;
     proxyMetrics(metrics, this.#meter, proxy, watches.watches);
@@ -281,7 +280,7 @@ export class ProxyRole {
     readonly directory: ServerDirectory;
   } {
     const { proxy, watches } = this;
-    const { here, limits, settings } = this.#plan;
+    const { here, settings } = this.#plan;
     const { clock, network, telemetry } = this.#host;
     const node = this.#near;
     const describe: Describe = async ({ id, address }) =>
@@ -311,7 +310,7 @@ export class ProxyRole {
       named: { revision: 0 },
       handler: proxy,
       clock,
-      limits,
+      limits: settings,
       settings,
       view: () => proxy.view,
     };
@@ -332,7 +331,7 @@ export class ProxyRole {
         metrics: telemetry.metrics,
       }),
       routes: [
-        ...httpRoutes(clock, limits),
+        ...httpRoutes(clock, settings),
         ...etcdHealthRoutes(context, this.cluster, node?.id, whyUnready),
       ],
     };

@@ -1,5 +1,4 @@
 import t from 'tap';
-import { logBoundsDefault } from '../../../src/chain/protocol/limits.js';
 import { metaKey } from '../../../src/log/engine/keys.js';
 import { transitions } from '../../../src/server/life.js';
 import { Coverage } from '../../../tools/lab/sim/coverage.js';
@@ -137,7 +136,7 @@ story('an operator restores everywhere', {}, async (world) => {
   await new ErringOperator(world, world.clients).commit('restoresEverywhere');
 });
 
-const shortLog = { bounds: { ...logBoundsDefault, entriesMax: 4 }, share: 1, chunkBytes: 1 };
+const shortLog = { logEntriesMax: 4, compactionShare: 1, chunkBytes: 1 };
 
 story(
   'a server in a state transfer is the only survivor',

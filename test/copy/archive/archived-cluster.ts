@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { noBytes } from '../../../src/base/bytes.js';
 import { timingDefault } from '../../../src/base/timing.js';
 import type { LogBounds } from '../../../src/chain/ledger/log-range.js';
-import { logBoundsDefault } from '../../../src/chain/protocol/limits.js';
 import { listTimelines } from '../../../src/copy/archive/locate.js';
 import type { ShippingLimits } from '../../../src/copy/archive/shipping.js';
 import type { Timeline } from '../../../src/copy/archive/timeline.js';
@@ -36,7 +35,7 @@ export class ArchivedCluster {
       servers: { count: nodes, founders: nodes },
       random: new SeededRandom(seed),
       timing: timingDefault,
-      compaction: { bounds: { ...logBoundsDefault, ...bounds }, share: 1 },
+      compaction: { ...bounds, compactionShare: 1 },
       archive: this.archive,
     });
     this.#client = new SimClient('client', this.cluster, new SeededRandom(seed));

@@ -228,7 +228,7 @@ for (const [what, [before, during]] of Object.entries(crowded)) {
 }
 
 t.test('a long outage fills no disk: compaction overtakes it, and leaves a gap', async (t) => {
-  const it = await ArchivedCluster.start({ bounds: { entriesMax: 40 } });
+  const it = await ArchivedCluster.start({ bounds: { logEntriesMax: 40 } });
   await it.ship('before');
   it.archive.faultOf = () => 'hangs';
   let longest = 0;
@@ -340,7 +340,7 @@ t.test('the retention gets past more locked hours than fit between two read-back
   t.equal(it.names('/log/19').length, 60);
 });
 
-for (const [log, entriesMax] of [
+for (const [log, logEntriesMax] of [
   ['has room', 100],
   ['fills up', 50],
 ] as const) {
@@ -349,7 +349,7 @@ for (const [log, entriesMax] of [
       // The beginning and the keys are a piece each. The rest is read after the first upload.
       objectBytes: 50,
       snapshotEntries: 3,
-      bounds: { entriesMax },
+      bounds: { logEntriesMax },
     });
     await it.put('a', 'a'.repeat(500));
     const before = it.names('/end-').length;

@@ -1,5 +1,6 @@
 import t from 'tap';
 import { noBytes } from '../../../src/base/bytes.js';
+import { txnOperationsMax } from '../../../src/base/limits.js';
 import { StoredState } from '../../../src/chain/store/stored-state.js';
 import { VersionStore } from '../../../src/chain/store/version-store.js';
 import { type Keys, KVService, Relation } from '../../../src/gen/keychaindb/v1/kv.js';
@@ -21,7 +22,6 @@ import type { Asked, StateRead } from '../../../src/model/operations/operation.j
 import { writesOf } from '../../../src/model/operations/records.js';
 import type { StateView } from '../../../src/model/operations/state-read.js';
 import { type Transaction, txnRequestOf } from '../../../src/model/operations/transaction.js';
-import { txnOperationsMax } from '../../../src/model/operations/txn-check.js';
 import { keysOfMap } from '../../../tools/lab/chain/keys-of-map.js';
 
 const limits = { keyBytesMax: 8, valueBytesMax: 16 };

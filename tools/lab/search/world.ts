@@ -31,7 +31,7 @@ const timing: NodeTiming = {
   drift: 1 / 5,
 };
 /** The stores are not compared: the search looks at them from outside. */
-const pace = { ...comparePaceDefault, share: 0 };
+const pace = { ...comparePaceDefault, compareShare: 0 };
 
 /** The one key that is written and read. */
 const key = new TextEncoder().encode('k');

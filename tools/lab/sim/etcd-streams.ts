@@ -1,6 +1,5 @@
 import { KeychainError } from '../../../src/base/errors.js';
 import { nodeDefaults, type ProxySettings } from '../../../src/base/settings.js';
-import { logBoundsDefault } from '../../../src/chain/protocol/limits.js';
 import { tokenOf } from '../../../src/model/auth/token.js';
 import { check } from '../base/check.js';
 import { SeededRandom } from '../base/seeded-random.js';
@@ -29,7 +28,7 @@ const calm = {
   coordinators: 3,
   nodes: 3,
   proxies: 1,
-  compaction: { bounds: logBoundsDefault, share: 1, chunkBytes: 100_000 },
+  compaction: { compactionShare: 1, chunkBytes: 100_000 },
 };
 
 type Seen = EtcdClientOptions['seen'];

@@ -4,7 +4,6 @@ import {
   type ComparePace,
   comparePaceDefault,
 } from '../../../src/chain/protocol/divergence/comparison.js';
-import { logBoundsDefault } from '../../../src/chain/protocol/limits.js';
 import type { CompactionOptions } from '../../../src/chain/store/compaction.js';
 import type { OperationLimits } from '../../../src/model/operations/limits.js';
 import { nodesOf } from '../../../src/model/view.js';
@@ -93,17 +92,17 @@ export class Flags {
     this.#options = options;
     const { random, sessionSilenceMs } = options;
     this.#sessionSilence = sessionSilenceMs === undefined ? {} : { sessionSilenceMs };
-    const { compareMs = comparePaceDefault.intervalMs } = options;
-    const records = compareMs < comparePaceDefault.intervalMs ? 2 : comparePaceDefault.records;
+    const { compareMs = nodeDefaults.compareInterval } = options;
+    const records = compareMs < nodeDefaults.compareInterval ? 2 : comparePaceDefault.records;
     // A scrub reads the whole log, and so takes more of the simulator's time than a pass over a few keys. A node without
     // room waits for the first scrub of a peer (R31).
     const scrubIntervalMs = Math.min(12 * compareMs, 25_000);
     this.#compare = {
       ...comparePaceDefault,
-      intervalMs: compareMs,
+      compareInterval: compareMs,
       scrubIntervalMs,
       records,
-      share: 0.4,
+      compareShare: 0.4,
     };
     this.#raftLimits = {
       snapshotEntries: random.pick([5, 20, 4_096]),
@@ -111,8 +110,8 @@ export class Flags {
     };
     this.#compaction = options.compaction ?? {
       unsavedMin: 16,
-      bounds: { ...logBoundsDefault, entriesMax: random.pick([4, 12, 60, 4_096]) },
-      share: random.pick([0.05, 0.5, 1]),
+      logEntriesMax: random.pick([4, 12, 60, 4_096]),
+      compactionShare: random.pick([0.05, 0.5, 1]),
       chunkBytes: random.pick([1, 200, 100_000]),
     };
   }
@@ -125,6 +124,7 @@ export class Flags {
     const origin = placement
       ? { cluster: placement.cluster }
       : { initialCluster: listOf(cluster.of('coordinator').map((each) => each.machine)) };
+    const limits = limitsOf(this.#options);
     const roles = {
       coordinator: { ...this.#raftLimits, ...origin, ...flags.coordinator, dataDir: id },
       node: {
@@ -133,9 +133,14 @@ export class Flags {
         join: true,
         spare: isSpare,
         zone,
-        limits: limitsOf(this.#options),
-        // Some nodes keep nothing in memory, some the newest two or three objects, some all.
-        settings: { ...nodeDefaults, objectCacheBytes: random.pick([0, 1_200, 1 << 20]) },
+        settings: {
+          ...nodeDefaults,
+          ...limits,
+          ...this.#compaction,
+          ...this.#compare,
+          // Some nodes keep nothing in memory, some the newest two or three objects, some all.
+          objectCacheBytes: random.pick([0, 1_200, 1 << 20]),
+        },
         indexPageBytes: random.pick([48, 256, 4_096]),
         compaction: this.#compaction,
         compare: this.#compare,
@@ -143,9 +148,8 @@ export class Flags {
       },
       proxy: {
         listen: clientAddressOf(id),
-        limits: limitsOf(this.#options),
         pages: noPages,
-        settings: { ...proxyDefaults, ...this.#options.proxySettings },
+        settings: { ...proxyDefaults, ...limits, ...this.#options.proxySettings },
       },
     };
     const own = { id, timing: cluster.timing, recordLevel: cluster.programs.levelOf(id) };

@@ -135,8 +135,12 @@ class OtherCluster {
         dataDir: id,
         cluster: { servers: new Map([[id, address]]), mayFound: true, isPrivate: true },
       },
-      node: { dataDir: id, join: true, limits, settings: nodeDefaults },
-      proxy: { listen: `${this.name}:2`, limits, pages: noPages, settings: proxyDefaults },
+      node: { dataDir: id, join: true, settings: { ...nodeDefaults, ...limits } },
+      proxy: {
+        listen: `${this.name}:2`,
+        pages: noPages,
+        settings: { ...proxyDefaults, ...limits },
+      },
     };
   }
 }

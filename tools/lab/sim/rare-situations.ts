@@ -16,7 +16,7 @@ const roles = { topology: 'separate roles' } as const;
 const contention = { clients: 5, keys: 2, pauseMs: 15 };
 const compared = { ...roles, compareMs: 400, faultsMs: 2_000 };
 const shortLog = {
-  compaction: { bounds: { ...logBoundsDefault, entriesMax: 4 }, share: 1, chunkBytes: 1 },
+  compaction: { logEntriesMax: 4, compactionShare: 1, chunkBytes: 1 },
 };
 const spares = { nodes: 2, watchers: 3, spares: { count: 4, length: 2, zones: [] } };
 
@@ -92,7 +92,11 @@ const recipes: Partial<Record<Met, Recipe>> = {
   'snapshot resumed': { ...shortLog, keys: 6, kinds: ['snapshot breaks', 'folder lost'] },
   'blob file collected': {
     // A quarter of the log's bound in garbage starts a collection.
-    compaction: { ...shortLog.compaction, bounds: { ...logBoundsDefault, bytesMax: 1_000 } },
+    compaction: {
+      ...shortLog.compaction,
+      logEntriesMax: logBoundsDefault.logEntriesMax,
+      logBytesMax: 1_000,
+    },
     hasBlobs: true,
     kinds: ['crash node', 'folder lost'],
   },

@@ -1,5 +1,4 @@
 import { KeychainError } from '../../../src/base/errors.js';
-import { logBoundsDefault } from '../../../src/chain/protocol/limits.js';
 import { watchStartOf } from '../../../src/client/read-requests.js';
 import { MemberState, type View } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import { sparesOf } from '../../../src/model/view.js';
@@ -49,7 +48,7 @@ class Recovery {
     this.#random = new SeededRandom(seed);
     const random = this.#random.fork();
     // No head compacts history by itself: only the recovery ends watches.
-    const compaction = { bounds: logBoundsDefault, share: 0.5, chunkBytes: 200 };
+    const compaction = { compactionShare: 0.5, chunkBytes: 200 };
     const spares = spareCount > 0 ? { count: spareCount, length: 0, zones: [] } : undefined;
     const nodes = spares === undefined ? 3 : 1 + random.int(2);
     this.#cluster = new SimCluster({

@@ -238,7 +238,7 @@ class Run {
   /** Alters one record on one disk: the cluster must find it, and resync only the stores that have it (R18). */
   async #alter(core: Core, random: SeededRandom): Promise<void> {
     const cluster = this.#cluster;
-    if (this.#plan.compareMs >= comparePaceDefault.intervalMs) return;
+    if (this.#plan.compareMs >= comparePaceDefault.compareInterval) return;
     alterRecord(cluster, random);
     if (cluster.altered === undefined) return;
     const isOpen = (): boolean => {

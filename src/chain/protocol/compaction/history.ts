@@ -72,13 +72,13 @@ function tooMany(state: NodeState): number {
 
 /** The newest revision that was the newest one a whole age ago; 0: none is known. */
 function tooOld({ historyMarks: marks, bounds, ledger }: NodeState, now: number): number {
-  const { historyAgeMs } = bounds;
-  if (historyAgeMs === undefined) return 0;
+  const { historyAge } = bounds;
+  if (historyAge === undefined) return 0;
   const last = marks.at(-1)?.now ?? Number.NEGATIVE_INFINITY;
-  if (now - last >= historyAgeMs / marksInAge) {
+  if (now - last >= historyAge / marksInAge) {
     marks.push({ now, revision: ledger.committedRevision });
   }
-  const old = marks.findLastIndex((mark) => now - mark.now >= historyAgeMs);
+  const old = marks.findLastIndex((mark) => now - mark.now >= historyAge);
   marks.splice(0, old);
   return old < 0 ? 0 : (marks[0]?.revision ?? 0);
 }

@@ -27,12 +27,14 @@ export function fillOf(state: NodeState): number {
   const entries = ledger.last.index - kept.base.id.index;
   const ofIndex = (space.reading.pastVersions ?? 0) / indexBound(state, 'versionsMax');
   const ofSpace = (space.reading.pastBytes ?? 0) / historyBytesMax(state);
-  return Math.max(bytes / bounds.bytesMax, entries / bounds.entriesMax, ofIndex, ofSpace);
+  return Math.max(bytes / bounds.logBytesMax, entries / bounds.logEntriesMax, ofIndex, ofSpace);
 }
 
 /** Are so many bytes or entries worth a new base? */
 export function isWorthBase({ bounds }: NodeState, bytes: number, entries: number): boolean {
-  return bytes >= Math.min(baseStepBytes, bounds.bytesMax / 4) || entries >= bounds.entriesMax / 4;
+  return (
+    bytes >= Math.min(baseStepBytes, bounds.logBytesMax / 4) || entries >= bounds.logEntriesMax / 4
+  );
 }
 
 /**
@@ -82,8 +84,8 @@ function neededAfter({ acked, fedAfter }: SpareLink): number {
 /** Has the log grown so much that a follower far behind gets a snapshot? */
 function isLong({ kept: { start }, ledger, bounds }: NodeState): boolean {
   return (
-    ledger.bytes - start.bytes > bounds.bytesMax * followerFactor ||
-    ledger.last.index - start.id.index > bounds.entriesMax * followerFactor
+    ledger.bytes - start.bytes > bounds.logBytesMax * followerFactor ||
+    ledger.last.index - start.id.index > bounds.logEntriesMax * followerFactor
   );
 }
 

@@ -66,7 +66,7 @@ function beginRound(turn: Turn, now: number): void {
   if (active === undefined || state.removed || findings.damage !== undefined) return;
   if (!servesIn(active, self) && !state.replica.isCurrent) return;
   const neighbour = neighbourOf(state, active);
-  const passAt = neighbour && comparison.pace.share > 0 ? comparison.nextAt : Infinity;
+  const passAt = neighbour && comparison.pace.compareShare > 0 ? comparison.nextAt : Infinity;
   const [polled] = findings.disputes
     .filter(({ pollAt }) => pollAt <= Math.min(now, passAt))
     .sort((a, b) => a.pollAt - b.pollAt);
@@ -198,8 +198,8 @@ function nextRoundAt({ state }: Turn, { to }: RangeHash, now: number): number {
   const { pace, round, ends } = comparison;
   if (beyond(ends, to).length > 0) return now;
   const askers = replica.isCurrent && active ? Math.max(1, followersOf(active).length) : 1;
-  const pause = Math.max(pauseMsMin, (round?.tookMs ?? 0) * ((2 * askers) / pace.share - 1));
-  return now + (equalBytes(to, stateEnd) ? Math.max(pause, pace.intervalMs) : pause);
+  const pause = Math.max(pauseMsMin, (round?.tookMs ?? 0) * ((2 * askers) / pace.compareShare - 1));
+  return now + (equalBytes(to, stateEnd) ? Math.max(pause, pace.compareInterval) : pause);
 }
 
 /** The part differs from the neighbour's. @param middle undefined: the own part is one record, or the gap between two */
@@ -237,6 +237,6 @@ function poll(turn: Turn, round: Round, vote: Vote, now: number): void {
 
 function endRound(turn: Turn, { disputed }: Round, now: number): void {
   const { nextAt, pace } = turn.state.comparison;
-  turn.emit({ type: 'RoundEnded', nextAt: disputed ? nextAt : now + pace.intervalMs });
+  turn.emit({ type: 'RoundEnded', nextAt: disputed ? nextAt : now + pace.compareInterval });
   if (disputed !== undefined) postponePoll(turn, disputed, now);
 }

@@ -1,4 +1,5 @@
 import { equalBytes } from '../../../base/bytes.js';
+import { compareSettings, defaultsOf, type SettingsOf } from '../../../base/settings.js';
 import type { SelfCheck } from '../../../gen/keychaindb/v1/chain.js';
 import type { View } from '../../../gen/keychaindb/v1/coordinator.js';
 import type { EntryId } from '../../../gen/keychaindb/v1/log.js';
@@ -12,22 +13,17 @@ import type { Dispute } from './findings.js';
  * epoch. Never changed in place.
  */
 
-/** How much of a node's time goes into comparisons and scrubs. */
-export interface ComparePace {
-  /** Milliseconds from the end of one pass over the state to the begin of the next. */
-  readonly intervalMs: number;
-  /** The same for scrubs; absent: `intervalMs`. */
+/** How much of a node's time goes into comparisons and scrubs. Each gets half of the share; with 0 they run only after a difference. */
+export interface ComparePace extends SettingsOf<typeof compareSettings> {
+  /** Milliseconds from the end of one scrub to the next; absent: `compareInterval`. */
   readonly scrubIntervalMs?: number;
-  /** Share of the time, between 0 and 1, half of it for each of the two; 0: neither runs unless another node finds a difference. */
-  readonly share: number;
   /** Records and bytes that one round reads at most. */
   readonly records: number;
   readonly bytes: number;
 }
 
 export const comparePaceDefault: ComparePace = {
-  intervalMs: 60_000,
-  share: 0.02,
+  ...defaultsOf(compareSettings),
   records: 1_024,
   bytes: 1 << 20,
 };
@@ -124,7 +120,7 @@ export function emptyComparison(pace: ComparePace, now: number, isCopy = false):
     pace,
     from: stateBegin,
     ends: [],
-    nextAt: now + pace.intervalMs,
+    nextAt: now + pace.compareInterval,
     round: undefined,
     passFrom: undefined,
     through: 0,
