@@ -9,6 +9,8 @@ const script = `
   import { once } from 'node:events';
   import { createServer } from 'node:http2';
   const [, loader, file] = process.argv;
+  // The program sets V8's flags after it has loaded the cache, so the cache must be made without them.
+  process.getBuiltinModule('node:v8').setFlagsFromString = () => undefined;
   const bundle = (await import(loader)).compileBundle(file, 'dist/program/bundle.cjs');
   const { run, frequent = {} } = bundle.run();
   for (const load of Object.values(frequent)) await load();
