@@ -4,7 +4,7 @@ import {
   map,
   merge,
   type Observable,
-  type Subscription,
+  Subscription,
   skip,
 } from 'rxjs';
 import { AwakeClock } from '../base/awake-clock.js';
@@ -96,7 +96,7 @@ export class CoordinatorHandle {
   readonly #state: CoordinatorState;
   readonly #loop: Loop<CoordinatorInput, CoordinatorEvent, CoordinatorEffect>;
   /** Ends the subscriptions and the ticks. */
-  readonly #running: Subscription;
+  readonly #running = new Subscription();
   #cancelHalfTick: Cancel | undefined;
   /** The heartbeat streams of nodes, by number. */
   readonly #nodes = new Map<number, Channel<CoordinatorPush>>();
@@ -165,7 +165,7 @@ export class CoordinatorHandle {
       group$.pipe(map(() => ({ type: 'GroupChanged' }))),
     );
     const pipelines = followers ? logPipelines(options, this, followers) : [];
-    this.#running = merge(...pipelines).subscribe({ error: fatal });
+    this.#running.add(merge(...pipelines).subscribe({ error: fatal }));
     this.#running.add(inputs$.subscribe((input) => this.#give(input)));
     this.#running.add(this.#startTicks(awakeMs));
   }

@@ -16,7 +16,8 @@ t.test('one variable turns the tuning of V8 off', async (t) => {
     v8.setFlagsFromString = console.log;
     syncBuiltinESMExports();`;
   t.match(versionAfter(script), /^--heap-growing-percent/m);
-  t.notMatch(versionAfter(script, { KEYCHAINDB_V8_TUNING: 'off' }), /^--/m);
+  const flags = versionAfter(script, { KEYCHAINDB_V8_TUNING: 'off' }).match(/^--.*/gm);
+  t.same([...new Set(flags)], ['--no-turbo-fast-api-calls'], 'the guard against an abort stays');
 });
 
 const showsStack = `

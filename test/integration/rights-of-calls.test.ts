@@ -221,7 +221,7 @@ const ofEtcd: Readonly<Record<string, Rule>> = {
   hashKv: ['root', {}],
   moveLeader: ['root', {}],
   snapshot: 'elsewhere',
-  authStatus: ['root', {}],
+  authStatus: ['none', {}],
   authenticate: ['none', { ...user, password }],
   authEnable: ['root', {}],
   authDisable: 'elsewhere',
