@@ -39,6 +39,7 @@ export class AddressBook {
   #listed: readonly Listed[] = [];
   #servers: ReadonlyMap<string, string> = new Map();
   #named: readonly string[] = [];
+  #own: Listed | undefined;
   #group: readonly string[] = [];
   #view: View | undefined;
   #coordinators: readonly string[] = [];
@@ -56,7 +57,8 @@ export class AddressBook {
   }
 
   /** @param servers host:port by id, from the flags @param named host:port of all processes that the flags name */
-  list(servers: ReadonlyMap<string, string>, named: readonly string[] = []): void {
+  list(servers: ReadonlyMap<string, string>, named: readonly string[] = [], own?: Listed): void {
+    this.#own = own;
     this.#servers = servers;
     this.#named = named;
   }
@@ -92,14 +94,20 @@ export class AddressBook {
 
   /**
    * K3: host:port of all processes that an operator has placed, and has not moved or removed since. The view outranks the flags,
-   * which name a former address until the next restart, or for ever.
+   * which name a former address until the next restart, or for ever. But a list that has moved this very server is newer than a view that
+   * has not: if all servers move at once, they may need the key to agree on the next view.
    */
   get placed(): ReadonlySet<string> {
     const { members = [], others = [], witness, removed, etcdMembers } = this.#view ?? {};
     const listed = [members, others, witness ?? []].flat();
     const gone = removed?.members ?? [];
+    const own = this.#own;
+    const isListNewer =
+      own !== undefined &&
+      this.#servers.get(own.id) === own.address &&
+      listed.some(({ id, address }) => id === own.id && address !== own.address);
     const outdated = new Set([
-      ...[...listed, ...gone].map(({ id }) => this.#servers.get(id)),
+      ...[...(isListNewer ? [] : listed), ...gone].map(({ id }) => this.#servers.get(id)),
       ...gone.map(({ address }) => address),
     ]);
     // Views do not list separate coordinators.

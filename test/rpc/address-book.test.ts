@@ -126,3 +126,24 @@ t.test('K3: an address of the flags counts only while the view does not list its
   book.know(moved);
   t.same([...book.placed], [moved.members[0]?.address, 'late:1']);
 });
+
+t.test('K3: a list that has moved this server counts until the view has followed', async (t) => {
+  const book = new AddressBook(new ManualClock());
+  const own = { id: 'a', address: 'new-a:1' };
+  const flags = new Map([
+    ['a', own.address],
+    ['b', 'new-b:1'],
+  ]);
+  const before = { ...view(2, 'a b'), ofServers: true };
+  book.know(before);
+  book.list(flags, [...flags.values()], { ...own, address: 'advertised:1' });
+  t.notOk(book.placed.has('new-b:1'), 'the move has left the list as it was');
+  book.list(flags, [...flags.values()], own);
+  t.ok(book.placed.has('new-b:1'));
+  book.know({
+    ...before,
+    epoch: 3,
+    members: before.members.map((m) => (m.id === 'a' ? { ...m, ...own } : m)),
+  });
+  t.notOk(book.placed.has('new-b:1'));
+});

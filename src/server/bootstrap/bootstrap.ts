@@ -91,7 +91,7 @@ export class Bootstrap {
     if (own.config.peers?.isDefault)
       own.address = stored?.address ?? node?.notes.address ?? own.address;
     const { peers, keys } = own.host.handshake;
-    peers.list(own.servers, own.named);
+    peers.list(own.servers, own.named, { id: own.id, address: own.address });
     for (const key of [node?.key, 'folder' in vote ? vote.folder.key : undefined])
       if (key !== undefined) keys?.take(key);
     peers.know(stored?.view);
