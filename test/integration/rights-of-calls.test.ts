@@ -367,8 +367,8 @@ for (const [name, client, services, rules] of tables) {
         for (const caller of callers) {
           const token = tokens[caller] || undefined;
           const fields = typeof request === 'function' ? request(place, token) : request;
-          // This call serves callers without a token, and refuses a bad one.
-          const isAsked = method === 'getAuth';
+          // These calls serve callers without a token, and refuse a bad one.
+          const isAsked = ['getAuth', 'authStatus'].includes(method);
           if (caller === 'stranger' && isAsked) continue;
           const seen = await call(client, definition, fields, caller);
           t.equal(seen, expected(right, caller, place), `${method} ${place} by ${caller}`);
