@@ -1,5 +1,5 @@
 /* K3, K4: the usual commands work in a cluster that has closed itself. */
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { CoordinatorService } from '../../src/gen/keychaindb/v1/coordinator.js';
@@ -82,9 +82,17 @@ t.test('a removed server deletes its key, and gets it again with `member add`', 
   const lab = await closedLab(t);
   const { dataDir } = lab.named('s3');
   await asRoot(lab, 's1', 'member', 'remove', 's3');
-  await lab.logs('s3', /member add/);
+  await lab.logs('s3', /it was removed from the cluster/);
   await lab.kill('s3');
-  t.equal(await keyIn(dataDir), undefined);
+  const files = readdirSync(dataDir, { recursive: true, withFileTypes: true });
+  const paths = files
+    .filter((file) => file.isFile())
+    .map((file) => join(file.parentPath, file.name));
+  t.same(
+    paths.filter((path) => readFileSync(path).includes('drawnAt')),
+    [],
+    'no file has a key',
+  );
   lab.start('s3');
   await asRoot(lab, 's1', 'member', 'add', 's3', lab.peer('s3'));
   await lab.ready('s3');

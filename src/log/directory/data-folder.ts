@@ -235,6 +235,13 @@ export class DataFolder {
     return this.#write({ key });
   }
 
+  /** Deletes the key, also from the engine's older files. */
+  async eraseKey(): Promise<void> {
+    if (this.key === undefined) return;
+    await this.storeKey(undefined);
+    await this.engine.reclaim?.({ gte: identityKey, lt: Uint8Array.of(...identityKey, 0) });
+  }
+
   get succession(): Uint8Array | undefined {
     const { succession } = this.#identity;
     return succession === undefined ? undefined : Buffer.from(succession, 'hex');

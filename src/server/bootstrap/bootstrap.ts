@@ -21,6 +21,7 @@ import {
   closeVote,
   type Found,
   type FoundVote,
+  hasStore,
   inspect,
   inspectVote,
   openFolder,
@@ -134,13 +135,17 @@ export class Bootstrap {
 
   /** K3: the key never changes, and whoever gets the disk of a removed server must not get it. @param isClosed the roles have run */
   async #deleteKey(isClosed: boolean): Promise<void> {
-    const { node, vote } = this.#found;
+    const [own, { node, vote }] = [this.#own, this.#found];
+    if (own.host.handshake.keys?.own === undefined) return;
     if (!isClosed) {
-      for (const folder of [node, 'folder' in vote ? vote.folder : undefined])
-        if (folder?.key !== undefined) await folder.storeKey(undefined);
-    } else if (this.#own.config.node && this.#own.host.handshake.keys?.own) {
-      const folder = await openFolder('node', this.#own);
-      await folder.storeKey(undefined).finally(() => folder.engine.close());
+      await node?.eraseKey();
+      if ('folder' in vote) await vote.folder.eraseKey();
+      return;
+    }
+    for (const kind of ['node', 'coordinator'] as const) {
+      if (!(await hasStore(kind, own))) continue;
+      const folder = await openFolder(kind, own);
+      await folder.eraseKey().finally(() => folder.engine.close());
     }
   }
 

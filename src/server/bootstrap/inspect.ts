@@ -100,7 +100,10 @@ export function openFolder(
   return host.directories.open(kind, dirs[kind], id, isServer);
 }
 
-async function hasStore(kind: FolderKind, { config, dirs, host }: Starting): Promise<boolean> {
+export async function hasStore(
+  kind: FolderKind,
+  { config, dirs, host }: Starting,
+): Promise<boolean> {
   return config[kind] !== undefined && host.directories.hasStore(dirs[kind]);
 }
 
