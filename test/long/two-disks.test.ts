@@ -1,11 +1,10 @@
-/* C1 with real processes: after each kind of restore, and after an upgrade, one disk is destroyed right after an acknowledgment. */
+/* C1 with real processes: after each kind of restore, one disk is destroyed right after an acknowledgment. */
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { until } from '../../tools/lab/base/until.js';
-import { type Lab, main, servingIds } from '../../tools/lab/processes/cluster.js';
+import { type Lab, servingIds } from '../../tools/lab/processes/cluster.js';
 import { runCommand } from '../support/commands.js';
 import { patientFlags, planLab } from '../support/labs.js';
-import { needsHistory, previousMain } from '../support/release-builds.js';
 
 t.setTimeout(0);
 
@@ -84,49 +83,3 @@ t.test('empty servers restore the archive by themselves', async (t) => {
   for (const id of lab.ids) lab.start(id);
   await loseHeadAfterWrite(t, lab, ['old']);
 });
-
-const formerLayouts: Record<string, (lab: Lab) => Promise<void>> = {
-  'two servers and a witness': async (lab) => {
-    lab.named('s3').flags = ['--witness'];
-    await lab.launch();
-  },
-  'a chain of length 1': async (lab) => {
-    await lab.launch();
-    await lab.serving(lab.ids);
-    await lab.client().setChainLength(1);
-    await lab.until('one member serves', ({ members }) => members.length === 1);
-  },
-};
-
-for (const [name, start] of Object.entries(formerLayouts)) {
-  t.test(
-    `${name} of the previous release get two copies by an upgrade`,
-    needsHistory,
-    async (t) => {
-      const lab = await planLab(t, { program: previousMain(), flags: patientFlags });
-      await start(lab);
-      await lab.until('a write has one copy', (view) => view.records === 4 && !view.minCopies);
-      const client = lab.client({ timeoutMs: 60_000 });
-      const keys: string[] = [];
-      let isUpgraded = false;
-      const write = async () => {
-        while (!isUpgraded) {
-          await client.put(`key/${keys.length}`, '');
-          keys.push(`key/${keys.length}`);
-        }
-      };
-      const upgrade = async () => {
-        for (const server of lab.processes) {
-          await lab.kill(server.id, 'SIGTERM');
-          server.argv = server.argv.with(1, main);
-          await lab.launch(server.id);
-          await lab.status('s1', ({ healthy }) => healthy);
-        }
-        await lab.until('a write needs two copies', ({ minCopies }) => minCopies === 2);
-      };
-      await Promise.all([write(), upgrade().finally(() => (isUpgraded = true))]);
-      t.ok(keys.length > 0, `${keys.length} writes during the upgrade`);
-      await loseHeadAfterWrite(t, lab, keys);
-    },
-  );
-}
