@@ -203,7 +203,7 @@ export function checkOpenAddress(
   }
 }
 
-/** A setting that keeps strangers out is never ignored. Release 0.6.0 served TLS at such addresses, and an upgrade must not open them. */
+/** A setting that keeps strangers out is never ignored. */
 function refuseIdleCa(
   name: string,
   file: string | undefined,
