@@ -5,7 +5,10 @@
  */
 
 /** The newest level that this program reads in the logs of chains and coordinators. */
-export const recordLevelKnown = 5;
+export const recordLevelKnown = 6;
 
 /** The level of the previous release, which every peer reads. No node serves in a lower view, and a leader raises one first. */
 export const recordLevelFloor = 5;
+
+/** From this level on, the view has the member ids of servers. Below it, their members do not change. */
+export const recordLevelOfMemberIds = 6;

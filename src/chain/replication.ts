@@ -38,8 +38,8 @@ export interface ReplicationOptions extends SharedOptions {
   readonly join: boolean;
   /** Ask to be added as a spare, even if the chain is not full. */
   readonly spare?: boolean | undefined;
-  /** What the server of this node says of its vote. */
-  readonly vote?: () => NodeHeartbeat['vote'];
+  /** Of its server. */
+  readonly memberId?: string | undefined;
   /** Version of the program, for people. */
   readonly version?: string;
   /** The newest level of records that this node reads; by default that of this program. */
@@ -48,7 +48,8 @@ export interface ReplicationOptions extends SharedOptions {
   readonly links: Dialer<FollowUp, FollowDown>;
   readonly probes: Dialer<ProbeRequest, ProbeResponse>;
   readonly coordinators: {
-    readonly addresses: readonly string[];
+    /** host:port. Asked before each heartbeat. */
+    addresses(): readonly string[];
     readonly dialer: Dialer<NodeHeartbeat, CoordinatorPush>;
   };
   /** Views of a cluster for which this is false are ignored (R34). */
@@ -112,7 +113,7 @@ export class Replication {
   startHeartbeats(beat: (lateMs: number) => NodeHeartbeat): void {
     const { coordinators, clock, timing } = this.#options;
     this.#heartbeats = new Heartbeats(
-      { addresses: coordinators.addresses, epoch: this.#context.state.seen?.epoch ?? 0 },
+      coordinators.addresses,
       this.#keepalive.dialer(coordinators.dialer, pings.heartbeat),
       clock,
       timing.heartbeatMs,
@@ -173,14 +174,13 @@ export class Replication {
   /** A heartbeat without its vitals. @param lateMs how late the timers of this process are */
   heartbeat(now: number, lateMs: number): NodeHeartbeat {
     const { state, clusterClock } = this.#context;
-    const { join, spare, version = '' } = this.#options;
+    const { join, spare, memberId, version = '' } = this.#options;
     const stuckMs = Math.max(this.vitals.stuckMs, this.links.faults.lastedMs(now));
     const clusterId = state.seen?.clusterId ?? this.#options.ownClusterId?.() ?? noBytes;
     const beat = heartbeatOf(state, join, clusterId, now, stuckMs, lateMs);
     const { wall: wallMs, clockCorrectionMs } = clusterClock.read();
     const records = state.recordLevel;
-    const vote = this.#options.vote?.();
-    return Object.assign(beat, { spare, vote, version, records, wallMs, clockCorrectionMs });
+    return Object.assign(beat, { spare, memberId, version, records, wallMs, clockCorrectionMs });
   }
 
   report(now: number): Omit<NodeVitals, keyof SpaceReport> {

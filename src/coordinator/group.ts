@@ -6,8 +6,11 @@ import {
   type ClusterStatusResponse,
   CoordinatorStatus,
   type SnapshotClusterResponse,
+  type View,
 } from '../gen/keychaindb/v1/coordinator.js';
-import { learnerSilenceMs } from '../raft/limits.js';
+import type { GroupMember } from '../gen/keychaindb/v1/log.js';
+import { memberIdsOf, nameOf, serverNamed } from '../model/servers.js';
+import { removedIn } from '../model/view.js';
 import type { Change, ProposeOutcome, RaftMember, ReadOutcome } from '../raft/raft.js';
 import type { Copies } from './copies.js';
 import { checkMember } from './registry/member-name.js';
@@ -28,6 +31,8 @@ export interface GroupOptions {
   readonly node?: string | undefined;
   /** host:port by server id, from --cluster. */
   readonly servers?: ReadonlyMap<string, string> | undefined;
+  /** The newest view that any role of the process has seen. After a start, the registry has none until a leader speaks. */
+  readonly newestView?: () => View | undefined;
   readonly copies?: Pick<Copies, 'place'>;
 }
 
@@ -50,14 +55,19 @@ export class CoordinatorGroup {
   }
 
   async remove(id: string, timeoutMs: number): Promise<void> {
+    const name = nameOf(this.#view, this.#memberIdOf(id));
+    if (name !== undefined) {
+      const message = `${name} is a server, whose vote goes only with it: ${commandLine(['member', 'remove'], [name])}`;
+      throw new KeychainError('BAD_REQUEST', message);
+    }
     await this.#change({ $case: 'remove', value: id }, timeoutMs);
   }
 
   /** Returns the id of the new leader, or '' if none is known. `to`: '' for the coordinator with the longest log. */
-  async transfer(to: string, timeoutMs: number): Promise<string> {
+  async transfer(name: string, timeoutMs: number): Promise<string> {
     const { raft, clock } = this.#options;
-    const before = raft.status.leader;
-    if (to !== '' && to === before) return to;
+    const [to, before] = [this.#memberIdOf(name), raft.status.leader];
+    if (to !== '' && to === before) return name;
     await this.#change({ $case: 'transfer', value: to }, timeoutMs, () => {
       const { leader } = raft.status;
       return leader !== undefined && (to === '' ? leader !== before : leader === to);
@@ -66,7 +76,27 @@ export class CoordinatorGroup {
     while (raft.status.leader === undefined && clock.monotonic() < until) {
       await pause(clock, noLeaderMs);
     }
-    return raft.status.leader ?? '';
+    return this.#nameOf(raft.status.leader);
+  }
+
+  get #view(): View {
+    const { registry, newestView } = this.#options;
+    return newestView?.() ?? registry.state.view;
+  }
+
+  /** People know the coordinator of a server by the server's name. */
+  #nameOf(id: string | undefined): string {
+    return id === undefined ? '' : (nameOf(this.#view, id) ?? id);
+  }
+
+  #memberIdOf(name: string): string {
+    return serverNamed(this.#view, name)?.memberId || name;
+  }
+
+  /** Does this member run? */
+  async answers({ id, address }: GroupMember): Promise<boolean> {
+    const answer = await this.#options.askStatus(address, statusMs).catch(() => undefined);
+    return answer !== undefined && statusOf(id, answer)?.answered === true;
   }
 
   /** ReadIndex: resolves when the state applied here is at least as new as this call. */
@@ -91,30 +121,40 @@ export class CoordinatorGroup {
     return { snapshot: { at, time, group, state }, clusterId: registry.state.clusterId };
   }
 
-  /** The status of this coordinator, and of the others too unless `local`. */
+  /**
+   * The status of this coordinator, and of the others too unless `local`. Replicas and learners of the table have no vote to show, except in
+   * their own local status.
+   */
   async status(local: boolean): Promise<ClusterStatusResponse> {
-    const { raft, askStatus } = this.#options;
+    const { raft, askStatus, servers } = this.#options;
     const { leader, term, group } = raft.status;
+    if (servers !== undefined && group.members.length === 0)
+      throw new KeychainError('NO_LEADER', `${raft.id} is in no group yet`);
+    const voteless = memberIdsOf(this.#view, 'replica', 'learner');
+    const voting = group.members.filter(({ id, learner }) => !learner || !voteless.has(id));
+    const shown = group.members.filter((m) => voting.includes(m) || (local && m.id === raft.id));
     const coordinators = await Promise.all(
-      group.members.map(async ({ id, address, learner }): Promise<CoordinatorStatus> => {
-        if (id === raft.id) return { ...this.#own(), address, learner };
-        const unknown = { ...silent, id, address, learner };
+      shown.map(async ({ id, address, learner }): Promise<CoordinatorStatus> => {
+        const name = this.#nameOf(id);
+        const listed = { id: name, address, learner, ...(name !== id && { memberId: id }) };
+        if (id === raft.id) return { ...this.#own(), ...listed };
+        const unknown = { ...silent, ...listed };
         if (local) return unknown;
         const answer = await askStatus(address, statusMs).catch(() => undefined);
         if (answer === undefined) return unknown;
-        const own = answer.coordinators.find((c) => c.id === id);
+        const own = statusOf(id, answer);
         // Another coordinator has the address, such as one that this one has replaced.
         if (own === undefined && answer.coordinators.length > 0) return unknown;
         // It has no log yet.
         if (own === undefined) return { ...unknown, answered: true, leader: answer.leader };
-        return { ...own, address, learner };
+        return { ...own, ...listed };
       }),
     );
     const commit = Math.max(0, ...coordinators.map((c) => c.commit));
     const lagOf = (c: CoordinatorStatus): number => (c.version === '' ? 0 : commit - c.applied);
     return {
-      members: Object.fromEntries(group.members.map(({ id, address }) => [id, address])),
-      leader: leader ?? '',
+      members: Object.fromEntries(voting.map(({ id, address }) => [this.#nameOf(id), address])),
+      leader: this.#nameOf(leader),
       term,
       heard: [...new Set([...raft.heard, ...group.members.filter((m) => m.seen).map((m) => m.id)])],
       coordinators: coordinators.map((c) => ({ ...c, lag: lagOf(c) })),
@@ -125,17 +165,22 @@ export class CoordinatorGroup {
     const { raft, version, copies, node } = this.#options;
     const { id, role, term, leader, commit, applied, last, first, snapshot } = raft.status;
     const log = { commit, applied, last: last.index, first, snapshot };
-    const place = { id, role, term, leader: leader ?? '', neverJoined: this.#neverJoined() };
+    const place = {
+      id,
+      role,
+      term,
+      leader: this.#nameOf(leader),
+      neverJoined: this.#neverJoined(),
+    };
     return { ...silent, ...place, ...log, answered: true, version, copy: copies?.place, node };
   }
 
   /** A removed server has joined once, and may stay in the list. A node that a server has taken over has another id. */
   #neverJoined(): string[] {
-    const { raft, registry, servers = [] } = this.#options;
+    const { registry, servers = [] } = this.#options;
     const { view, incarnations } = registry.state;
     const nodes = [...view.members, ...view.others];
-    // After a recovery only the group remembers the removed ones.
-    const known = new Set([...incarnations.keys(), ...raft.status.group.removed]);
+    const known = new Set([...incarnations.keys(), ...removedIn(view).map(({ id }) => id)]);
     return [...servers].flatMap(([id, address]) =>
       known.has(id) || nodes.some((node) => node.id === id || node.address === address) ? [] : id,
     );
@@ -162,6 +207,14 @@ export class CoordinatorGroup {
       'the leader was lost: the change may have been made; look at `keychaindb cluster members`, or ask again: it is made once',
     );
   }
+}
+
+/** The entry of the coordinator with this id in Raft. */
+export function statusOf(
+  id: string,
+  { coordinators }: ClusterStatusResponse,
+): CoordinatorStatus | undefined {
+  return coordinators.find((each) => (each.memberId ?? each.id) === id);
 }
 
 /** The status of a coordinator that has not answered: every field is empty. */
@@ -194,13 +247,7 @@ function messageOf(reason: Reason, change: Change, raft: RaftMember): string {
       return `without ${id} those that are heard are no majority of the coordinators that are left: start the others first`;
     case 'MEMBER_BEHIND': {
       if (change.$case !== 'add') return `${id} has not caught up, or is not heard`;
-      const unheard = members.find(({ learner, seen }) => !learner && !seen)?.id;
-      if (unheard === undefined) {
-        const other = members.find(({ learner }) => learner);
-        const name =
-          other === undefined ? 'another new coordinator' : `${other.id} at ${other.address}`;
-        return `${name} has not caught up yet: one at a time. If it does not answer for ${learnerSilenceMs / 1_000} s, the next join removes it`;
-      }
+      const unheard = members.find(({ learner, seen }) => !learner && !seen)?.id ?? 'a founder';
       return `${unheard} has not been heard since the group was founded: start it, or take it out first: ${commandLine(['cluster', 'remove'], [unheard])}`;
     }
     case 'CHANGE_PENDING':

@@ -2,16 +2,17 @@ import { filter, firstValueFrom, merge, Observable } from 'rxjs';
 import type { AwakeClock } from '../base/awake-clock.js';
 import { type Clock, pause } from '../base/clock.js';
 import { isReason, KeychainError } from '../base/errors.js';
-import { isZoneName, zoneNames } from '../base/limits.js';
-import { recordLevelFloor } from '../base/record-level.js';
+import { idBytesMax, isZoneName, zoneNames } from '../base/limits.js';
+import { recordLevelFloor, recordLevelOfMemberIds } from '../base/record-level.js';
 import { commandLine } from '../base/shell-command.js';
 import type { Timing } from '../base/timing.js';
 import {
   type AddMemberRequest,
-  type AddWitnessRequest,
+  type AdmitServer,
   type ChangeEtcdMemberRequest,
   type ChooseCopyRequest,
   type DrainMemberRequest,
+  type HelloRequest,
   type Member,
   type ReadmitMemberRequest,
   type RecoverChainRequest,
@@ -19,31 +20,33 @@ import {
   RegistryResult,
   type RemoveMemberRequest,
   type ReorderChainRequest,
-  ServerVote,
   type SetChainLengthRequest,
   type SetChainZonesRequest,
   type SetMinCopiesRequest,
   type View,
 } from '../gen/keychaindb/v1/coordinator.js';
 import type { GroupMember } from '../gen/keychaindb/v1/log.js';
+import { hasMemberIds, retiredIn, voteOf } from '../model/servers.js';
 import {
   answersClients,
   etcdMembersOf,
   isShort,
+  kindOf,
   listedIn,
   nodesOf,
   removedIn,
 } from '../model/view.js';
-import { serverIds, voteOf } from '../model/votes.js';
 import type { ProposeOutcome, RaftMember, RaftStatus } from '../raft/raft.js';
 import { factsOf } from './detector/detector.js';
 import { isTied, whyNotChosen } from './detector/evidence.js';
 import type { Facts } from './detector/facts.js';
+import { type HelloVerdict, judgeHello } from './detector/hello.js';
 import { hasStandIn } from './detector/leavers.js';
 import { isMember } from './detector/notices.js';
 import { whyTooFewCopies } from './detector/removal.js';
 import { type DetectorState, hasJustStarted } from './detector/state.js';
 import { whyNotRecovered } from './detector/status.js';
+import type { PrepareRecords } from './prepare-records.js';
 import { chainLengthMax, checkMember, checkNamed, whyFull } from './registry/member-name.js';
 import { wrongZones } from './registry/placement.js';
 import { decide } from './registry/registry.js';
@@ -59,8 +62,8 @@ export interface OperatorOptions {
   /** The clock of the detector. */
   readonly awake: AwakeClock;
   readonly timing: Timing;
-  /** Does this coordinator know which entries are committed? */
-  readonly isInformed: () => boolean;
+  /** Absent: the level of records stays as it is. */
+  readonly prepareRecords?: PrepareRecords | undefined;
   /** Notifies a node that its state is chosen. */
   readonly choose: (id: string) => void;
 }
@@ -86,12 +89,19 @@ export class Operator {
 
   async addMember(request: AddMemberRequest, timeoutMs: number): Promise<void> {
     checkMember(request.id, request.address);
+    await this.#learns(request.expectedEpoch, timeoutMs);
     const { state } = this.#options.registry;
-    const why = isMember(state, request.id) ? '' : whyFull(state.view);
-    if (why !== '') throw new KeychainError('BAD_REQUEST', why);
-    const learner =
-      (state.view.ofServers && !this.voteOf(request.id, request.address)) || undefined;
-    await this.#command({ $case: 'addMember', value: { ...request, learner } }, timeoutMs);
+    const isNew = !isMember(state, request.id);
+    if (isNew && whyFull(state.view) !== '')
+      throw new KeychainError('BAD_REQUEST', whyFull(state.view));
+    const expectedEpoch = isNew
+      ? await this.#allowChange(request.expectedEpoch, timeoutMs)
+      : request.expectedEpoch;
+    const learner = state.view.ofServers;
+    await this.#command(
+      { $case: 'addMember', value: { ...request, expectedEpoch, learner } },
+      timeoutMs,
+    );
   }
 
   async readmitMember(request: ReadmitMemberRequest, timeoutMs: number): Promise<void> {
@@ -101,23 +111,59 @@ export class Operator {
     await this.#command({ $case: 'readmitMember', value: request }, timeoutMs);
   }
 
-  /** The coordinator of a server. Among separate processes a similar name proves nothing. */
-  voteOf(id: string, at?: string): GroupMember | undefined {
-    const { raft, registry } = this.#options;
-    const { view } = registry.state;
-    const address = at ?? listedIn(view).findLast((m) => m.id === id)?.address;
-    const noted = removedIn(view).find((each) => each.id === id)?.coordinator;
-    const { members } = raft.status.group;
-    const vote =
-      members.find((each) => each.id === noted) ??
-      voteOf({ id, address }, members, serverIds(view, id));
-    return view.ofServers === true || vote?.address === address ? vote : undefined;
+  /** Call this after a read of the group. Throws the refusal. */
+  judgeHello(hello: HelloRequest, placed: ReadonlySet<string> | undefined): HelloVerdict {
+    const { name, address, memberId, formerId, witness } = hello;
+    checkMember(name, address);
+    if (!isZoneName(witness?.zone ?? ''))
+      throw new KeychainError('BAD_REQUEST', `zone: ${zoneNames}`, { field: 'zone' });
+    if (memberId === '' || memberId.length + formerId.length > 4 * idBytesMax)
+      throw new KeychainError('BAD_REQUEST', 'member_id: empty or too long', {
+        field: 'member_id',
+      });
+    return judgeHello(this.#facts(), this.#options.raft.appliedEntry.group, hello, placed);
   }
 
-  /** Changes only the view. `removeServer` in remove-server.ts is the whole removal. */
-  async removeMember(request: RemoveMemberRequest, timeoutMs: number): Promise<void> {
+  async admitServer(command: AdmitServer, timeoutMs: number): Promise<void> {
+    const expectedEpoch = await this.#allowChange(command.expectedEpoch, timeoutMs, true);
+    const admission = { $case: 'admitServer', value: { ...command, expectedEpoch } } as const;
+    this.#mustKeepCopies(admission);
+    await this.#command(admission, timeoutMs);
+  }
+
+  voteOf(id: string): GroupMember | undefined {
+    const { raft, registry } = this.#options;
+    return voteOf(registry.state.view, raft.status.group, id);
+  }
+
+  /** Resolves with false if the group still has a coordinator of this removed server when the time is up. */
+  async losesVote(id: string, timeoutMs: number): Promise<boolean> {
+    const { raft, registry } = this.#options;
+    const { view } = registry.state;
+    const ids = [
+      ...retiredIn(view).flatMap(({ name, memberId }) => (name === id ? memberId : [])),
+      ...removedIn(view).flatMap((each) => (each.id === id && each.coordinator) || []),
+    ];
+    let isToldSo = false;
+    const isLost = (): boolean =>
+      isToldSo || raft.appliedEntry.group.members.every((m) => !ids.includes(m.id));
+    // A removed coordinator does not get the entry that removes it.
+    const told = raft.removed.then(() => {
+      isToldSo = ids.includes(raft.id);
+    });
+    await Promise.race([told, this.#until(isLost, triesMs(timeoutMs))]);
+    return isLost();
+  }
+
+  /** Changes only the view. `removeServer` in server-changes.ts is the whole removal. */
+  async removeMember(asked: RemoveMemberRequest, timeoutMs: number): Promise<void> {
     const until = this.#clock.monotonic() + timeoutMs;
-    await this.#learns(request.expectedEpoch, timeoutMs);
+    await this.#learns(asked.expectedEpoch, timeoutMs);
+    const isListed = listedIn(this.#options.registry.state.view).some(({ id }) => id === asked.id);
+    const expectedEpoch = isListed
+      ? await this.#allowChange(asked.expectedEpoch, timeoutMs)
+      : asked.expectedEpoch;
+    const request = { ...asked, expectedEpoch };
     // V3: the drain lets a spare join first. It checks the epoch, and changes it.
     const isDrainedFirst = this.#waitsForSpare({ $case: 'removeMember', value: request });
     if (isDrainedFirst) await this.drainMember(request, timeoutMs);
@@ -144,16 +190,6 @@ export class Operator {
       ? `${id} leaves the chain as soon as a spare has joined it; to keep it: ${keep}`
       : `${id} was evicted, restarted or added again before a spare had joined`;
     throw new KeychainError('OUTCOME_UNKNOWN', message);
-  }
-
-  async addWitness(request: AddWitnessRequest, timeoutMs: number): Promise<void> {
-    checkMember(request.id, request.address);
-    if (!isZoneName(request.zone ?? ''))
-      throw new KeychainError('BAD_REQUEST', `zone: ${zoneNames}`, { field: 'zone' });
-    await this.#learns(0, timeoutMs);
-    const command = { $case: 'addWitness', value: request } as const;
-    this.#mustKeepCopies(command);
-    await this.#command(command, timeoutMs);
   }
 
   async setChainZones(request: SetChainZonesRequest, timeoutMs: number): Promise<void> {
@@ -236,6 +272,7 @@ export class Operator {
     if (change?.$case === 'address') checkMember(id, change.value);
     await this.#learns(0, timeoutMs);
     checkNamed('node', [node], this.#options.registry.state.view);
+    await this.#allowChange(0, timeoutMs);
     const until = this.#clock.monotonic() + timeoutMs;
     if (change?.$case === 'promote') {
       await this.#promote(node, timeoutMs);
@@ -246,9 +283,9 @@ export class Operator {
     await this.#command({ $case: 'changeEtcdMember', value: request }, leftMs);
   }
 
-  /** S3: returns when the member serves, and a vote that was free counts. Operators then go on with the next server. */
+  /** S3: returns when the member serves and votes. Operators then go on with the next server. */
   async #promote(id: string, timeoutMs: number): Promise<void> {
-    const { registry, timing } = this.#options;
+    const { raft, registry, timing } = this.#options;
     const deadline = this.#clock.monotonic() + triesMs(timeoutMs);
     const member = (): Member | undefined => undrainedNode(registry.state.view, id);
     const learner = member();
@@ -260,7 +297,8 @@ export class Operator {
     const isDone = (node: Member | undefined): boolean => {
       const beat = node && this.#facts().beatOf(node);
       if (!node || !beat || node.learner === true || !answersClients(node)) return false;
-      return beat.vote !== ServerVote.AWAITED && this.voteOf(id)?.learner !== true;
+      const vote = voteOf(registry.state.view, raft.appliedEntry.group, id);
+      return beat.memberId === undefined || kindOf(node) === 'replica' || vote?.learner === false;
     };
     while (!isDone(member())) {
       if (this.#clock.monotonic() >= deadline)
@@ -313,7 +351,7 @@ export class Operator {
     const { raft, registry } = this.#options;
     const { epoch } = registry.state.view;
     const isCurrent = (): boolean =>
-      registry.state.clusterId.byteLength > 0 && this.#options.isInformed();
+      registry.state.clusterId.byteLength > 0 && raft.status.isCaughtUp;
     if (isCurrent() && epoch >= expectedEpoch) return;
     const outcome = await raft.read({ timeoutMs: triesMs(timeoutMs) });
     if (outcome.type === 'refused' || !isCurrent()) {
@@ -324,6 +362,38 @@ export class Operator {
     if (newest >= expectedEpoch) return;
     const message = `the view is of epoch ${newest}, not ${expectedEpoch}`;
     throw new KeychainError('STALE_EPOCH', message);
+  }
+
+  /**
+   * S6: servers change only at a level with member ids. The leader raises the level when all processes read it. For a change it is enough
+   * that those which run do: a dead server must not block its own replacement. Returns the epoch that stands for `expectedEpoch` now.
+   */
+  async #allowChange(expectedEpoch: number, timeoutMs: number, isServer = false): Promise<number> {
+    const { raft, registry, prepareRecords } = this.#options;
+    const { view, state, timing, now } = this.#facts();
+    if (hasMemberIds(view) || !(isServer || view.ofServers)) return expectedEpoch;
+    this.#mustHaveListened();
+    const records = recordLevelOfMemberIds;
+    const older = [...state.heard.values()].flatMap(({ beat, at }) =>
+      beat.records < records && now - at < timing.detectionMs ? beat.id : [],
+    );
+    // The reason is final: the next address may be a server that would make the change by the former rules.
+    const refusal = (why: string): KeychainError =>
+      new KeychainError(
+        'BAD_REQUEST',
+        `the members can't change during an upgrade (${why}): upgrade all servers that run first`,
+      );
+    if (older.length > 0) throw refusal(`the previous release runs on ${older.sort().join(', ')}`);
+    const voters = raft.status.group.members.flatMap((m) => (m.learner ? [] : m.address));
+    await prepareRecords?.(voters, records, true).catch((thrown: unknown) => {
+      const { reason, message } = KeychainError.from(thrown);
+      throw reason === 'VERSION_UNKNOWN'
+        ? refusal(message)
+        : new KeychainError('NO_LEADER', message);
+    });
+    await this.#command({ $case: 'raiseRecords', value: { records, expectedEpoch } }, timeoutMs);
+    if (!hasMemberIds(registry.state.view)) throw this.#tooEarly();
+    return expectedEpoch && expectedEpoch + 1;
   }
 
   #tooEarly(): KeychainError {

@@ -19,6 +19,7 @@ import {
 import type { Clock } from '../base/clock.js';
 import type { RaftGroup } from '../gen/keychaindb/v1/log.js';
 import type { Events } from '../log/loop/loop.js';
+import { nameOf } from '../model/servers.js';
 import type { RaftMember } from '../raft/raft.js';
 import type { AuditLog } from '../telemetry/audit-log.js';
 import type { Logger } from '../telemetry/log.js';
@@ -65,7 +66,12 @@ export function logPipelines(
     ),
     view$.pipe(tap((view) => tracing.viewSeen(view))),
     status$.pipe(tap((status) => tracing.statusSeen(status))),
-    status$.pipe(tap((status) => registry.recent.statusSeen(status, clock.wall()))),
+    status$.pipe(
+      tap(({ term, role, leader: id }) => {
+        const leader = id && (nameOf(registry.state.view, id) ?? id);
+        registry.recent.statusSeen({ term, role, leader }, clock.wall());
+      }),
+    ),
     view$.pipe(
       skipUntil(status$.pipe(filter(({ applied }) => applied >= replayed))),
       mergeMap((view) => coordinator.evictionsOf(view)),

@@ -5,7 +5,8 @@ import {
   merge,
   type Observable,
   Subscription,
-  skip,
+  switchMap,
+  take,
 } from 'rxjs';
 import { AwakeClock } from '../base/awake-clock.js';
 import { noBytes } from '../base/bytes.js';
@@ -27,6 +28,7 @@ import {
 } from '../gen/keychaindb/v1/coordinator.js';
 import { Loop } from '../log/loop/loop.js';
 import type { Subscribers } from '../log/loop/subscribers.js';
+import { coordinatorAddresses } from '../model/servers.js';
 import type { RaftMember, RaftStatus } from '../raft/raft.js';
 import type { Handshake } from '../rpc/handshake.js';
 import type { Acceptor, Channel, ChannelHandler } from '../rpc/streams/channel.js';
@@ -77,8 +79,6 @@ export interface CoordinatorOptions {
 
 /** Milliseconds that a change which the leader itself proposes may take before the leader looks again. */
 const commandTimeoutMs = 2_000;
-/** Milliseconds that another coordinator may take to prepare for records of a new level. */
-const prepareMs = 1_000;
 
 /** One coordinator: the loop of its detector, the streams of the nodes, and the views that proxies watch. */
 export class CoordinatorHandle {
@@ -104,8 +104,6 @@ export class CoordinatorHandle {
   readonly #clocks = new Clocks();
   readonly #watchers = new Set<Channel<View>>();
   readonly #watch: Keepalive;
-  /** The last entry in the snapshot that this coordinator started from; 0: there was none. */
-  readonly #restored: number;
   /** The present time on `#awake`. */
   #now = 0;
   /** Made again when Raft's status or the registry has changed. */
@@ -119,15 +117,13 @@ export class CoordinatorHandle {
     const { raft, registry, clock, timing, followers, fatal } = options;
     this.#options = options;
     this.#clock = clock;
-    this.#restored = raft.status.applied;
     // A tick may be late by half an interval before the clock stops: a heartbeat may be on its way at any time.
     const awakeMs = 1.5 * timing.heartbeatMs;
     this.#awake = new AwakeClock(clock, awakeMs);
     this.#state = startState(timing, this.#awake.monotonic(), options.recordLevel);
     const { detector } = this.#state;
-    const isInformed = (): boolean => this.#isInformed();
     const choose = (id: string): void => this.#give({ type: 'CopyChosen', id });
-    this.operator = new Operator({ ...options, detector, awake: this.#awake, isInformed, choose });
+    this.operator = new Operator({ ...options, detector, awake: this.#awake, choose });
     this.#loop = new Loop({
       step: (input) => step(this.#state, this.#known(), input, this.#now),
       effects: this.#effects(),
@@ -140,9 +136,9 @@ export class CoordinatorHandle {
       distinctUntilChanged((a, b) => a.epoch === b.epoch),
     );
     const group$ = raft.status$.pipe(
+      filter(({ isCaughtUp }) => isCaughtUp),
       map(() => raft.appliedEntry.group),
       distinctUntilChanged(),
-      skip(1),
     );
     const leads$ = raft.status$.pipe(
       map(({ isCurrent }) => isCurrent),
@@ -200,9 +196,9 @@ export class CoordinatorHandle {
       registry: registry.state,
       isLeader: status.isCurrent,
       address: status.group.members.find(({ id }) => id === raft.id)?.address,
-      isInformed: this.#isInformed(),
-      coordinators: status.group.members,
-      addresses: raft.appliedEntry.group.members.map(({ address }) => address),
+      isInformed: status.isCaughtUp,
+      group: status.group,
+      addresses: coordinatorAddresses(registry.state.view, raft.appliedEntry.group),
       founders: this.#options.founders ?? [],
       get placed() {
         return handshake?.keys?.isClosed ? handshake.peers.placed : undefined;
@@ -230,8 +226,10 @@ export class CoordinatorHandle {
       },
       handOver: ({ to = '' }) =>
         void raft.change({ $case: 'transfer', value: to }, { timeoutMs: commandTimeoutMs }),
-      removeVote: ({ id }) =>
-        void raft.change({ $case: 'remove', value: id }, { timeoutMs: commandTimeoutMs }),
+      changeGroup: ({ change }) =>
+        void raft
+          .change(change, { timeoutMs: commandTimeoutMs })
+          .then(({ type }) => this.#give({ type: 'GroupDecided', isDone: type === 'applied' })),
       probe: ({ probed }) => {
         const beganAt = probed.probedAt;
         void prober
@@ -239,9 +237,7 @@ export class CoordinatorHandle {
           .then((answer) => this.#give({ type: 'ProbeAnswered', probed, beganAt, answer }));
       },
       prepareRecords: ({ group, addresses, records }) => {
-        if (prepareRecords === undefined) return;
-        const asked = addresses.map((address) => prepareRecords(address, records, prepareMs));
-        void Promise.all(asked).then(
+        void prepareRecords?.(addresses, records).then(
           () => this.#give({ type: 'RecordsPrepared', group, isPrepared: true }),
           () => this.#give({ type: 'RecordsPrepared', group, isPrepared: false }),
         );
@@ -282,6 +278,11 @@ export class CoordinatorHandle {
     return view.clusterId.byteLength === 0 ? undefined : view;
   }
 
+  /** S8: the newest view, once this coordinator has caught up. */
+  get currentView(): View | undefined {
+    return this.#options.raft.status.isCaughtUp ? this.view : undefined;
+  }
+
   /** The view for people. */
   shownView(): View {
     const { registry, timing } = this.#options;
@@ -295,24 +296,28 @@ export class CoordinatorHandle {
     return this.#options.registry.recent.evictionsOf(view);
   }
 
-  /** `shownView` for requests. Throws NO_LEADER while this coordinator doesn't know which of its entries are committed. */
+  /** `shownView` for requests. Throws NO_LEADER if this coordinator knows that it lacks views. */
   members(): View {
-    if (!this.#isInformed()) {
-      const message = `${this.#options.raft.id} has not heard of a leader since it started, and does not know the members: ask again; \`keychaindb cluster members\` shows which coordinators answer`;
+    const { id, leader } = this.#options.raft.status;
+    const epoch = this.currentView?.epoch;
+    const heard = [...this.#state.detector.heard.values()];
+    // It is cut off from a leader that its nodes can still hear of.
+    const isOvertaken =
+      leader === undefined && heard.some(({ beat }) => beat.seenEpoch > (epoch ?? 0));
+    if (epoch === undefined || isOvertaken) {
+      const message = `${id} has not heard of a leader lately, and does not know the members: ask again; \`keychaindb cluster members\` shows which coordinators answer`;
       throw new KeychainError('NO_LEADER', message);
     }
     return this.shownView();
   }
 
-  /** False: a leader must still say which entries of the log are committed. A coordinator that joins does not even have a log yet. */
-  #isInformed(): boolean {
-    const { last, applied, group } = this.#options.raft.status;
-    const hasNone = this.view === undefined;
-    if (hasNone && group.members.length === 0) return false;
-    return last.index <= applied || (!hasNone && applied !== this.#restored);
-  }
-
   chainStatus(): Pick<ChainStatusResponse, 'view' | 'nodes' | 'evictions'> {
+    const { address = '', addresses, isInformed } = this.#known();
+    if (isInformed && !addresses.includes(address))
+      throw new KeychainError(
+        'NO_LEADER',
+        `${this.#options.raft.id} gets no heartbeats: ask a voter`,
+      );
     const evictions = this.#options.registry.recent.evictionsUntil(this.#clock.wall());
     return { view: this.members(), nodes: this.nodes(), evictions };
   }
@@ -382,7 +387,11 @@ export class CoordinatorHandle {
 
   acceptWatch(channel: Channel<View>): ChannelHandler<WatchViewsRequest> {
     this.#watchers.add(channel);
-    const views = this.view$.subscribe((view) => {
+    const caughtUp$ = this.#options.raft.status$.pipe(
+      filter(({ isCaughtUp }) => isCaughtUp),
+      take(1),
+    );
+    const views = caughtUp$.pipe(switchMap(() => this.view$)).subscribe((view) => {
       if (!channel.send(view)) channel.close('the watcher does not keep up');
     });
     return {

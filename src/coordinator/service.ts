@@ -1,4 +1,3 @@
-import type { Clock } from '../base/clock.js';
 import { KeychainError, reasonStatus } from '../base/errors.js';
 import type { Timing } from '../base/timing.js';
 import { CoordinatorService } from '../gen/keychaindb/v1/coordinator.js';
@@ -13,17 +12,14 @@ import {
 } from '../rpc/view-changes.js';
 import type { RequestMeter } from '../telemetry/request-meter.js';
 import type { Copies } from './copies.js';
-import type { CoordinatorGroup } from './group.js';
-import { removeServer } from './remove-server.js';
 import type { CoordinatorHandle } from './runtime.js';
+import { answerHello, removeServer, type ServerChangeParts } from './server-changes.js';
 
-export interface CoordinatorParts {
+export interface CoordinatorParts extends Omit<ServerChangeParts, 'operator'> {
   readonly coordinator: CoordinatorHandle;
-  readonly group: CoordinatorGroup;
   readonly copies: Copies;
-  readonly clock: Clock;
   readonly meter: RequestMeter;
-  readonly handshake: Pick<Handshake, 'refused' | 'cluster'>;
+  readonly handshake: Pick<Handshake, 'refused' | 'cluster' | 'keys' | 'peers'>;
   readonly timing: Timing;
 }
 
@@ -45,7 +41,7 @@ export function coordinatorMethods(parts: CoordinatorParts): readonly Method[] {
   const views = repeatingViews((channel) => coordinator.acceptWatch(channel), {
     clock,
     silenceMs: timing.detectionMs,
-    newest: () => coordinator.view,
+    newest: () => coordinator.currentView,
   });
 
   return [
@@ -54,9 +50,10 @@ export function coordinatorMethods(parts: CoordinatorParts): readonly Method[] {
       return { view: coordinator.members() };
     }),
     counted(service.removeMember, async (request, ms) => {
-      await removeServer({ operator, group, clock }, request, ms);
+      await removeServer({ ...parts, operator }, request, ms);
       return { isComplete: true };
     }),
+    counted(service.hello, (request, ms) => answerHello({ ...parts, operator }, request, ms)),
     ...viewChanges.map(viewChange),
     change(service.joinCluster, ({ id, address }, ms) => group.join(id, address, ms)),
     change(service.removeFromCluster, ({ id }, ms) => group.remove(id, ms)),

@@ -9,6 +9,7 @@ import type {
 } from '../gen/keychaindb/v1/coordinator.js';
 import type { RaftGroup } from '../gen/keychaindb/v1/log.js';
 import { isServing, isShort, nodesOf } from '../model/view.js';
+import { votersOf } from '../raft/group.js';
 import { proposalsMax, uncommittedBytesMax } from '../raft/limits.js';
 import type { RaftMember, RaftStatus } from '../raft/raft.js';
 import type { RaftHandle } from '../raft/runtime.js';
@@ -212,7 +213,9 @@ export function processesOf(view: View, group: RaftGroup): Processes {
   return new Map<string, string>([
     ...nodesOf(view).map((m) => [`node ${m.id}`, m.address] as const),
     ...(witness ? [[`witness ${witness.id}`, witness.address] as const] : []),
-    ...group.members.map((m) => [`coordinator ${m.id}`, m.address] as const),
+    ...group.members
+      .filter((m) => !m.learner)
+      .map((m) => [`coordinator ${m.id}`, m.address] as const),
   ]);
 }
 
@@ -238,7 +241,7 @@ const ofRaft: MetricTable<RaftStatus> = {
   raft_last_index: ['The newest entry of the log.', (s) => s.last.index],
   raft_is_leader: ['1 at the leader.', (s) => s.role === 'leader'],
   raft_has_leader: ['1 where a leader is known.', (s) => s.leader !== undefined],
-  raft_members: ['Coordinators in the group.', (s) => s.group.members.length],
+  raft_members: ['Coordinators that vote.', (s) => votersOf(s.group).length],
 };
 
 const ofChain: MetricTable<ObservedCoordinator> = {
@@ -280,7 +283,8 @@ const ofVoters: MetricTable<{ readonly raft: RaftStatus; readonly view: View | u
     'Coordinators of servers that are not meant to serve: the witness, and members beyond `chain length`.',
     ({ raft, view }) => {
       const outside = [...nodesOf(view).filter(({ surplus }) => surplus), view?.witness];
-      return raft.group.members.filter((m) => outside.some((o) => o?.address === m.address)).length;
+      const voters = raft.group.members.filter(({ learner }) => !learner);
+      return voters.filter((m) => outside.some((o) => o?.address === m.address)).length;
     },
   ],
 };

@@ -70,7 +70,7 @@ export function isFullMember({ spare, surplus }: Pick<Member, 'spare' | 'surplus
 }
 
 /**
- * S3: what a member is. A full member has a place in the chain unless it is surplus, and its server takes a free vote. A replica only
+ * S3: what a member is. A full member has a place in the chain unless it is surplus, and its server votes. A replica only
  * stands in. A learner does neither.
  */
 export function kindOf(member: Member): 'learner' | 'full' | 'replica' {
@@ -121,7 +121,9 @@ export function isKeptOut(
   { id, address }: Pick<Member, 'id' | 'address'>,
   removed = removedIn(view),
 ): boolean {
-  return removed.some((each) => each.id === id) && !isAnnounced(view, address);
+  const isIt = (each: RemovedMember): boolean =>
+    each.id === '' ? each.address === address : each.id === id;
+  return removed.some(isIt) && !isAnnounced(view, address);
 }
 
 /** The SERVING members, head to tail. */

@@ -2,7 +2,7 @@ import { type GroupMember, RaftGroup } from '../gen/keychaindb/v1/log.js';
 import type { GroupChange } from '../gen/keychaindb/v1/raft.js';
 import { isMajority, isSeen, isVoter, withLearner, withMember, withoutMember } from './group.js';
 import type { Refusal } from './inputs.js';
-import { learnerLagMax, learnerSilenceMs } from './limits.js';
+import { learnerLagMax } from './limits.js';
 import { newProgress } from './progress.js';
 import { appendAsLeader, broadcast } from './replication.js';
 import {
@@ -20,6 +20,7 @@ import { refuse, settle, type Turn } from './turn.js';
 /** A change of the group, one server at a time (thesis §4.1), decided by the leader. */
 export function proposeChange(turn: Turn, proposer: Proposer, change: GroupChange['change']): void {
   if (change?.$case === 'add') addLearner(turn, proposer, change.value);
+  else if (change?.$case === 'promote') promoteLearner(turn, proposer, change.value);
   else if (change?.$case === 'remove') removeMember(turn, proposer, change.value);
   else if (change?.$case === 'transfer') beginTransfer(turn, proposer, change.value);
   else refuse(turn, proposer, 'MEMBER_NOT_FOUND');
@@ -29,26 +30,9 @@ function addLearner(turn: Turn, proposer: Proposer, { id, address }: GroupMember
   const { group } = currentGroup(turn.state.durable);
   const isAdded = group.members.some((m) => m.id === id && m.address === address);
   const refusal = whyNotAdded(turn.state, id, address);
-  const namesVoter = group.members.some(
-    (m) => !m.learner && (m.id === id || m.address === address),
-  );
-  const mayMakeRoom =
-    !namesVoter && refusal !== 'MEMBER_REMOVED' && notNow(turn.state) === undefined;
-  const expired = mayMakeRoom ? silentLearner(turn) : undefined;
   if (isAdded) settleWithGroup(turn, proposer);
-  else if (expired !== undefined) {
-    // One change at a time: the proposer asks again.
-    appendGroup(turn, withoutMember(group, expired));
-    refuse(turn, proposer, 'CHANGE_PENDING');
-  } else if (refusal !== undefined) refuse(turn, proposer, refusal);
+  else if (refusal !== undefined) refuse(turn, proposer, refusal);
   else appendGroup(turn, withLearner(group, id, address), proposer);
-}
-
-/** A join that does not finish blocks no other. A learner is in no majority, so its removal is always safe. */
-function silentLearner({ state, now }: Turn): string | undefined {
-  const learner = currentGroup(state.durable).group.members.find(({ learner }) => learner);
-  const heardAt = state.progress.get(learner?.id ?? '')?.heardAt ?? now;
-  return now - heardAt >= learnerSilenceMs ? learner?.id : undefined;
 }
 
 function whyNotAdded(state: RaftState, id: string, address: string): Refusal | undefined {
@@ -56,16 +40,22 @@ function whyNotAdded(state: RaftState, id: string, address: string): Refusal | u
   if (group.members.some((m) => m.id === id)) return 'MEMBER_EXISTS';
   if (group.removed.includes(id)) return 'MEMBER_REMOVED';
   if (group.members.some((m) => m.address === address)) return 'ADDRESS_IN_USE';
-  const isBehind = group.members.some((m) => m.learner) || lacksVoter(group);
-  return notNow(state) ?? (isBehind ? 'MEMBER_BEHIND' : undefined);
+  return notNow(state) ?? (lacksVoter(group) ? 'MEMBER_BEHIND' : undefined);
 }
 
-/**
- * A voter is removed only when a majority of the remaining voters has answered a new message: else the group might be
- * unable to decide anything any more, even to undo the removal.
- */
+function promoteLearner(turn: Turn, proposer: Proposer, id: string): void {
+  const { state } = turn;
+  const { group } = currentGroup(state.durable);
+  const isMember = group.members.some((m) => m.id === id);
+  const refusal = isMember ? notNow(state) : 'MEMBER_NOT_FOUND';
+  if (refusal !== undefined) refuse(turn, proposer, refusal);
+  else if (isVoter(group, id)) settleWithGroup(turn, proposer);
+  else if (lacksVoter(group)) refuse(turn, proposer, 'MEMBER_BEHIND');
+  else changeVoters(turn, proposer, id);
+}
+
 function removeMember(turn: Turn, proposer: Proposer, id: string): void {
-  const { state, now } = turn;
+  const { state } = turn;
   const { group } = currentGroup(state.durable);
   const isMember = group.members.some((m) => m.id === id);
   if (!isMember && group.removed.includes(id)) {
@@ -75,35 +65,45 @@ function removeMember(turn: Turn, proposer: Proposer, id: string): void {
   const refusal = isMember ? notNow(state) : 'MEMBER_NOT_FOUND';
   if (refusal !== undefined) refuse(turn, proposer, refusal);
   else if (!isVoter(group, id)) appendGroup(turn, withoutMember(group, id), proposer);
-  else {
-    const until = now + electionMsOf(state);
-    state.removal = { id, proposer, round: state.round + 1, until };
-    broadcast(turn);
-    continueRemoval(turn);
-  }
+  else changeVoters(turn, proposer, id);
 }
 
-/** Removes the voter once enough of the remaining voters have answered. */
-export function continueRemoval(turn: Turn): void {
-  const { state } = turn;
-  const { removal } = state;
-  if (removal === undefined || state.role !== 'leader') return;
-  const { group } = currentGroup(state.durable);
-  const next = withoutMember(group, removal.id);
-  const hasAnswered = (id: string): boolean =>
-    id === state.id || (state.progress.get(id)?.round ?? 0) >= removal.round;
-  if (!isMajority(next, hasAnswered)) return;
-  state.removal = undefined;
-  appendGroup(turn, next, removal.proposer);
-}
-
-/** Too few of the remaining voters have answered in time. */
-export function expireRemoval(turn: Turn): void {
+/**
+ * Removes a voter or promotes a learner, but only when a majority of the next voters has answered a new message. Otherwise the group might
+ * be unable to decide anything any more, even to undo the change.
+ */
+function changeVoters(turn: Turn, proposer: Proposer, id: string): void {
   const { state, now } = turn;
-  const { removal } = state;
-  if (removal === undefined || now < removal.until) return;
-  state.removal = undefined;
-  refuse(turn, removal.proposer, 'LAST_MAJORITY');
+  state.voterChange = { id, proposer, round: state.round + 1, until: now + electionMsOf(state) };
+  broadcast(turn);
+  continueVoterChange(turn);
+}
+
+export function continueVoterChange(turn: Turn): void {
+  const { state } = turn;
+  const { voterChange: change, durable } = state;
+  if (change === undefined || state.role !== 'leader') return;
+  const { group } = currentGroup(durable);
+  const next = isVoter(group, change.id)
+    ? withoutMember(group, change.id)
+    : withMember(group, change.id, { learner: false, seen: true });
+  const hasAnswered = (id: string): boolean => {
+    const { round = 0, match = 0 } = state.progress.get(id) ?? {};
+    const hasLog = match > 0 && match + learnerLagMax >= durable.log.last.index;
+    return id === state.id || (round >= change.round && (hasLog || isVoter(group, id)));
+  };
+  if (!isMajority(next, hasAnswered)) return;
+  state.voterChange = undefined;
+  appendGroup(turn, next, change.proposer);
+}
+
+/** Too few of the next voters have answered in time. */
+export function expireVoterChange(turn: Turn): void {
+  const { state, now } = turn;
+  const { voterChange: change } = state;
+  if (change === undefined || now < change.until) return;
+  state.voterChange = undefined;
+  refuse(turn, change.proposer, 'LAST_MAJORITY');
 }
 
 /**
@@ -112,7 +112,7 @@ export function expireRemoval(turn: Turn): void {
  */
 function notNow(state: RaftState): Refusal | undefined {
   const isPending = currentGroup(state.durable).index > state.commit;
-  const isBusy = state.transfer !== undefined || state.removal !== undefined;
+  const isBusy = state.transfer !== undefined || state.voterChange !== undefined;
   return !knowsCommits(state) || isPending || isBusy ? 'CHANGE_PENDING' : undefined;
 }
 
@@ -149,19 +149,6 @@ export function followGroup(turn: Turn): void {
     if (state.progress.has(id)) continue;
     state.progress.set(id, newProgress(state.durable.log.last.index + 1, now));
   }
-}
-
-/** A learner that has nearly all entries gets its vote. */
-export function promoteLearner(turn: Turn): void {
-  const { state } = turn;
-  const { group } = currentGroup(state.durable);
-  const learner = group.members.find(({ learner }) => learner);
-  if (learner === undefined || state.role !== 'leader') return;
-  const progress = state.progress.get(learner.id);
-  if (notNow(state) !== undefined || lacksVoter(group) || progress?.mode !== 'replicate') return;
-  if (progress.match + learnerLagMax < state.durable.log.last.index || progress.match === 0) return;
-  // It has caught up, so it was seen.
-  appendGroup(turn, withMember(group, learner.id, { learner: false, seen: true }));
 }
 
 /**

@@ -5,19 +5,19 @@ import type { RaftMessage } from '../gen/keychaindb/v1/raft.js';
 import type { LogBlock } from '../log/event-log.js';
 import type { Decision } from '../log/loop/loop.js';
 import {
-  continueRemoval,
-  expireRemoval,
+  continueVoterChange,
+  expireVoterChange,
   followAddress,
   isSurelyRemoved,
   leaveIfRemoved,
   markSeen,
-  promoteLearner,
   tellRemoved,
 } from './change.js';
 import {
   becomeFollower,
   checkQuorum,
   countOwnVote,
+  forgetSilentLeader,
   mayLead,
   mayStartElection,
   noDoubt,
@@ -30,10 +30,17 @@ import {
   untilElection,
 } from './election.js';
 import type { Admission, RaftEffect, RaftInput } from './inputs.js';
+import { isFromOlderCopy, provesOlderCopy } from './lone-voter.js';
 import { freeOne, mayCarry } from './progress.js';
 import { onProposal, onProposalResult, propose } from './proposal.js';
 import { askRead, confirmReads, onReadRequest, onReadResult, releaseReads } from './reads.js';
-import { advanceCommit, broadcast, onAppendRequest, onAppendResponse } from './replication.js';
+import {
+  advanceCommit,
+  broadcast,
+  onAppendRequest,
+  onAppendResponse,
+  syncsFirst,
+} from './replication.js';
 import { isSnapshotDue, onSnapshotMade, onSnapshotRequest } from './snapshot.js';
 import {
   currentGroup,
@@ -77,6 +84,7 @@ export function startState(
     unsure,
     commit: at,
     applied: at,
+    caughtUpAt: Number.POSITIVE_INFINITY,
     synced: last,
     storedTerm: durable.term,
     storing: [],
@@ -96,7 +104,7 @@ export function startState(
     reads: [],
     askedReads: new Map(),
     readyReads: [],
-    removal: undefined,
+    voterChange: undefined,
     transfer: undefined,
     removed: false,
     lateMs: 0,
@@ -165,16 +173,17 @@ function onAdmitted(turn: Turn, { group, term }: Admission): void {
 
 /** Would a tick change nothing? So it is at a follower that hears its leader. */
 export function isIdle(state: RaftState, now: number, lateMs: number): boolean {
-  const waits = state.transfer !== undefined || state.removal !== undefined;
+  const waits = state.transfer !== undefined || state.voterChange !== undefined;
   return state.role !== 'leader' && !waits && now < state.electionAt && lateMs === state.lateMs;
 }
 
 function onTick(turn: Turn): void {
   const { state, now } = turn;
   expireTransfer(turn);
-  expireRemoval(turn);
+  expireVoterChange(turn);
   if (state.role === 'leader') checkQuorum(turn);
   else if (mayStartElection(state, now)) startPreVote(turn);
+  else forgetSilentLeader(turn);
   if (state.role !== 'leader' || now < state.heartbeatAt) return;
   // The tick that is due next may come a little early.
   state.heartbeatAt = now + 0.75 * state.limits.heartbeatMs;
@@ -199,9 +208,16 @@ function onMessage(turn: Turn, message: RaftMessage, blocks: readonly LogBlock[]
   const { state } = turn;
   const { from, term, to } = message;
   const body = message.message;
-  if (to !== state.id || from === state.id || body === undefined) return;
+  if (from === state.id || body === undefined) return;
   const { durable } = state;
-  if (term > durable.term + termLeapMax) return;
+  if (term > durable.term + termLeapMax || isFromOlderCopy(state, message)) return;
+  // The voter may mean a directory that has replaced this one at its address.
+  if (provesOlderCopy(state, message)) {
+    state.removed = true;
+    turn.effect({ type: 'outgrown', by: { id: from, address: message.address } });
+    return;
+  }
+  if (to !== state.id) return;
   if (body.$case === 'removed') {
     // Believe this only from a member of the current group.
     if (!currentGroup(durable).group.members.some(({ id }) => id === from)) return;
@@ -260,9 +276,8 @@ function handle(turn: Turn, message: RaftMessage, blocks: readonly LogBlock[]): 
       onAppendResponse(turn, from, body.value);
       markSeen(turn, from);
       confirmReads(turn);
-      continueRemoval(turn);
+      continueVoterChange(turn);
       followAddress(turn, from, message.address);
-      promoteLearner(turn);
       continueTransfer(turn);
       return;
     case 'timeoutNow':
@@ -322,6 +337,8 @@ function onStored(turn: Turn, id: number): void {
   }
   countOwnVote(turn);
   advanceCommit(turn);
+  // A promotion is not committed by this disk alone, and has waited for it.
+  if (state.role === 'leader' && state.commit < state.synced && syncsFirst(state)) broadcast(turn);
   continueTransfer(turn);
 }
 

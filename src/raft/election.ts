@@ -1,9 +1,9 @@
 import { noBytes } from '../base/bytes.js';
-import type { EntryId } from '../gen/keychaindb/v1/log.js';
+import type { GroupMember } from '../gen/keychaindb/v1/log.js';
 import type { VoteRequest, VoteResponse } from '../gen/keychaindb/v1/raft.js';
 import { followGroup, markSeen } from './change.js';
 import { isMajority, isVoter, votersOf } from './group.js';
-import { deferredRoundsMax, standApart } from './limits.js';
+import { deferredRoundsMax, learnerSilenceMs, standApart } from './limits.js';
 import { abandonForwarded, abandonProposers } from './proposal.js';
 import { abandonAskedReads, abandonReads } from './reads.js';
 import { appendAsLeader, broadcast } from './replication.js';
@@ -13,6 +13,7 @@ import {
   electionMsOf,
   groupAt,
   hearsLeader,
+  isUpToDate,
   others,
   type RaftState,
   sponsorOf,
@@ -125,14 +126,6 @@ export function countOwnVote(turn: Turn): void {
   countVotes(turn);
 }
 
-/** §5.4.1: the log with the later term in its last entry is newer; of equal terms the longer one. */
-function isUpToDate(candidate: EntryId, own: EntryId): boolean {
-  return (
-    candidate.generation > own.generation ||
-    (candidate.generation === own.generation && candidate.index >= own.index)
-  );
-}
-
 /**
  * `term`: the term of the request, not below the own term. A learner votes too: it may have become a voter without
  * knowing it yet (B7).
@@ -212,16 +205,27 @@ function becomeLeader(turn: Turn): void {
   broadcast(turn);
 }
 
-/** Has this member answered the leader lately? */
-export function isAnswering(state: RaftState, id: string, now: number): boolean {
-  const { heardAt = Number.NEGATIVE_INFINITY } = state.progress.get(id) ?? {};
+/** Has this member answered the leader lately? A learner counts only if it has taken entries. */
+export function isAnswering(state: RaftState, { id, learner }: GroupMember, now: number): boolean {
+  const { heardAt = Number.NEGATIVE_INFINITY, match = 0 } = state.progress.get(id) ?? {};
+  if (learner) return match > 0 && now - heardAt < learnerSilenceMs;
   return id === state.id || now - heardAt < 2 * electionMsOf(state);
+}
+
+/** A member that stands for no election would otherwise name a dead leader for ever. */
+export function forgetSilentLeader(turn: Turn): void {
+  const { state, now } = turn;
+  const silenceMs = Math.max(learnerSilenceMs, 2 * electionMsOf(state));
+  if (state.leader !== undefined && now - state.heardLeaderAt >= silenceMs)
+    becomeFollower(turn, state.durable.term, undefined);
 }
 
 /** A leader steps down when no majority answers it (check-quorum, thesis §6.2). */
 export function checkQuorum(turn: Turn): void {
   const { state, now } = turn;
-  if (isMajority(currentGroup(state.durable).group, (id) => isAnswering(state, id, now))) return;
+  const { group } = currentGroup(state.durable);
+  const answering = group.members.filter((m) => !m.learner && isAnswering(state, m, now));
+  if (isMajority(group, (id) => answering.some((m) => m.id === id))) return;
   becomeFollower(turn, state.durable.term, undefined);
   restTimer(turn);
 }

@@ -11,13 +11,8 @@ export interface GroupAt {
 /** The group of a member that does not know yet which group it joins. */
 export const emptyGroup: RaftGroup = { members: [], removed: [] };
 
-export function groupOf(addresses: ReadonlyMap<string, string>): RaftGroup {
-  const members = [...addresses].map(([id, address]) => ({
-    id,
-    address,
-    learner: false,
-    seen: false,
-  }));
+export function groupOf(addresses: ReadonlyMap<string, string>, seen = false): RaftGroup {
+  const members = [...addresses].map(([id, address]) => ({ id, address, learner: false, seen }));
   return { members, removed: [] };
 }
 
@@ -27,6 +22,11 @@ export function votersOf({ members }: RaftGroup): readonly string[] {
 
 export function isVoter({ members }: RaftGroup, id: string): boolean {
   return members.some((m) => m.id === id && !m.learner);
+}
+
+/** Is this member the only voter? */
+export function isAlone(group: RaftGroup, id: string): boolean {
+  return group.members.every((m) => m.learner || m.id === id) && isVoter(group, id);
 }
 
 /** Are the voters for which `holds` returns true a majority? Never in a group without voters. */

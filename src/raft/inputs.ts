@@ -1,4 +1,4 @@
-import type { RaftGroup, RaftSnapshot } from '../gen/keychaindb/v1/log.js';
+import type { GroupMember, RaftGroup, RaftSnapshot } from '../gen/keychaindb/v1/log.js';
 import type { GroupChange, RaftMessage } from '../gen/keychaindb/v1/raft.js';
 import type { LogBlock } from '../log/event-log.js';
 
@@ -51,7 +51,7 @@ export type Refusal =
   | 'MEMBER_NOT_FOUND'
   /** The id belonged to a member that was removed. */
   | 'MEMBER_REMOVED'
-  /** The members that would be left and are heard are no majority. */
+  /** Of the voters after the change, those that are heard are no majority. */
   | 'LAST_MAJORITY'
   /** A member has to catch up first. */
   | 'MEMBER_BEHIND'
@@ -82,4 +82,6 @@ export type RaftEffect =
   /** This member was removed from the group, for ever. */
   | { readonly type: 'removed' }
   /** This member's folder lacks an entry that it has acknowledged: it is an older copy (decision 18). */
-  | { readonly type: 'forgot'; readonly index: number };
+  | { readonly type: 'forgot'; readonly index: number }
+  /** It is an older copy from the time when this member was the only voter. A later voter has called. */
+  | { readonly type: 'outgrown'; readonly by: Pick<GroupMember, 'id' | 'address'> };

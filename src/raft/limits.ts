@@ -24,11 +24,12 @@ export const snapshotEntriesDefault = 4_096;
 export const keptEntriesDefault = 1_024;
 /** Ids of removed members that are remembered. */
 export const removedIdsMax = 1_000;
-/** Entries that a learner may lack when it is given its vote. */
+/** Entries that a learner may lack when a majority depends on its new vote. */
 export const learnerLagMax = 64;
 /** Members of other groups, or not known yet, to which a link is kept. */
 export const strangersMax = 16;
-/** Milliseconds of silence after which a learner gives way to the next one. */
-export const learnerSilenceMs = 10_000;
+/** Milliseconds between two heartbeats to a learner that lacks nothing, and of silence after which it or its leader counts as gone. */
+export const learnerHeartbeatMs = 1_000;
+export const learnerSilenceMs = 3 * learnerHeartbeatMs;
 /** Rounds of pre-votes in which a member gives way to a voter with a newer log, after a restart. */
 export const deferredRoundsMax = 10;

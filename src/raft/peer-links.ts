@@ -13,7 +13,7 @@ interface Link {
 }
 
 /**
- * One channel to every other member, dialed again when it is lost. Processes outside the group (a leader that this member
+ * One channel to each member that is followed, dialed again when it is lost. Processes outside the group (a leader that this member
  * doesn't know yet, a removed member) are reached at the address in their messages. Messages that can't be sent are dropped.
  */
 export class PeerLinks {

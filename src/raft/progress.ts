@@ -25,6 +25,8 @@ export interface Progress {
   /** Monotonic milliseconds of the follower's last answer, and the newest round that it answered. */
   heardAt: number;
   round: number;
+  /** Monotonic milliseconds of the last append message. */
+  sentAt: number;
 }
 
 export function newProgress(next: number, now: number): Progress {
@@ -40,6 +42,7 @@ export function newProgress(next: number, now: number): Progress {
     snapshotSentAt: Number.NEGATIVE_INFINITY,
     heardAt: now,
     round: 0,
+    sentAt: now,
   };
 }
 

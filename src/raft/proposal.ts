@@ -70,9 +70,9 @@ export function abandonProposers(turn: Turn): void {
   for (const proposer of state.proposers.values()) refuse(turn, proposer, 'OUTCOME_UNKNOWN');
   state.proposers.clear();
   state.uncommittedBytes = 0;
-  const { removal } = state;
-  state.removal = undefined;
-  if (removal !== undefined) refuse(turn, removal.proposer, 'NO_LEADER');
+  const { voterChange } = state;
+  state.voterChange = undefined;
+  if (voterChange !== undefined) refuse(turn, voterChange.proposer, 'NO_LEADER');
 }
 
 /** The leader that got these proposals no longer leads. */

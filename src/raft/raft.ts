@@ -35,6 +35,8 @@ export interface RaftStatus {
   readonly group: RaftGroup;
   /** A leader that has applied an entry of its own term: its state machine lacks nothing committed. */
   readonly isCurrent: boolean;
+  /** This process has once applied all that a leader has named as committed. Until then its state machine replays the past. */
+  readonly isCaughtUp: boolean;
 }
 
 /** A committed entry. Leaders' no-ops (with an empty payload) and changes of the group don't reach the state machine. */
@@ -77,7 +79,7 @@ export interface RaftMember {
   readonly answering: readonly string[];
   /** Resolves when the entry is applied here (leader) or at the leader (follower: forwarded once). */
   propose(payload: Uint8Array, deadline: Deadline): Promise<ProposeOutcome>;
-  /** Adds or removes a member, or hands leadership over. */
+  /** Adds, promotes or removes a member, or hands leadership over. */
   change(change: Change, deadline: Deadline): Promise<ProposeOutcome>;
   /** ReadIndex: resolves when the state machine here is as new as this call; no entry is written. */
   read(deadline: Deadline): Promise<ReadOutcome>;

@@ -4,8 +4,8 @@ import type { EntryId } from '../gen/keychaindb/v1/log.js';
 import type { AppendRequest, AppendResponse } from '../gen/keychaindb/v1/raft.js';
 import { decodeBlock, encodeBlock, payloadChecksum } from '../log/block.js';
 import { type LogBlock, origin } from '../log/event-log.js';
-import { isMajority, isSeen, majorityIndex } from './group.js';
-import { appendBytesMax, appendEntriesMax } from './limits.js';
+import { isAlone, isMajority, isSeen, majorityIndex } from './group.js';
+import { appendBytesMax, appendEntriesMax, learnerHeartbeatMs } from './limits.js';
 import {
   acknowledgedBy,
   carried,
@@ -15,7 +15,7 @@ import {
   probeFrom,
 } from './progress.js';
 import { sendSnapshot } from './snapshot.js';
-import { currentGroup, groupAt, others, type RaftState } from './state.js';
+import { currentGroup, groupAt, knowsCommits, others, type RaftState } from './state.js';
 import type { Turn } from './turn.js';
 
 /** One entry, one block. */
@@ -43,10 +43,20 @@ export function appendAsLeader(turn: Turn, payload: Uint8Array, isGroup = false)
   return block.end;
 }
 
-/** Sends every other member the entries that it lacks, or a heartbeat. */
+/** Sends every other member the entries that it lacks, or a heartbeat. No round waits for a learner, so it gets few heartbeats. */
 export function broadcast(turn: Turn): void {
-  turn.state.round += 1;
-  for (const { id } of others(turn.state)) sendAppend(turn, id, true);
+  const { state, now } = turn;
+  state.round += 1;
+  for (const { id, learner } of others(state)) {
+    const { told = 0, sentAt = now } = state.progress.get(id) ?? {};
+    const isDue = told < state.commit || now - sentAt >= learnerHeartbeatMs;
+    sendAppend(turn, id, !learner || isDue || id === state.voterChange?.id);
+  }
+}
+
+/** lone-voter.ts: does this leader send only entries that its own disk has? */
+export function syncsFirst({ durable, commit, id }: RaftState): boolean {
+  return isAlone(groupAt(durable, commit), id);
 }
 
 /** Sends a follower the entries that it lacks. If there are none, sends an empty message only for a `heartbeat`. */
@@ -58,6 +68,7 @@ export function sendAppend(turn: Turn, to: string, heartbeat: boolean): void {
   if (progress.next <= log.base.index) sendSnapshot(turn, to, progress);
   const blocks = mayCarry(progress) ? batchFrom(state, progress.next) : [];
   if (blocks.length === 0 && !heartbeat) return;
+  progress.sentAt = turn.now;
   const request = {
     // While a snapshot is under way, the message compares no logs and only names the leader.
     previous: progress.mode === 'snapshot' ? origin : log.at(progress.next - 1),
@@ -77,11 +88,12 @@ export function sendAppend(turn: Turn, to: string, heartbeat: boolean): void {
   turn.send(to, { $case: 'appendRequest', value: request }, { afterSync: false });
 }
 
-function batchFrom({ durable }: RaftState, from: number): readonly LogBlock[] {
+function batchFrom(state: RaftState, from: number): readonly LogBlock[] {
+  const { log } = state.durable;
   const blocks: LogBlock[] = [];
   let bytes = 0;
-  const through = Math.min(durable.log.last.index, from + appendEntriesMax - 1);
-  for (const block of durable.log.between(from, through)) {
+  const last = syncsFirst(state) ? state.synced : log.last.index;
+  for (const block of log.between(from, Math.min(last, from + appendEntriesMax - 1))) {
     bytes += block.bytes.byteLength;
     if (blocks.length > 0 && bytes > appendBytesMax) break;
     blocks.push(block);
@@ -119,6 +131,7 @@ export function onAppendRequest(
   take(turn, blocks);
   answer({ accepted: true, match, conflict: undefined });
   commitThrough(turn, Math.min(request.commit, match));
+  if (state.commit >= request.commit) noteCaughtUp(state);
 }
 
 /** Appends new entries. If an entry conflicts, it is cut first, with all entries behind it (§5.3). */
@@ -191,9 +204,15 @@ export function advanceCommit(turn: Turn): void {
   if (!isMajority(group, (id) => matchOf(id) >= index && isSeen(then, id))) return;
   if (index > state.commit && state.durable.log.termAt(index) === state.durable.term) {
     commitThrough(turn, index);
+    noteCaughtUp(state);
     // Tell the followers at once, so that the answer to a proposal doesn't wait for a heartbeat.
     broadcast(turn);
   }
+}
+
+/** Call this when the commit index is the leader's. Before an entry of its own term, the leader's may be old. */
+function noteCaughtUp(state: RaftState): void {
+  if (knowsCommits(state)) state.caughtUpAt = Math.min(state.caughtUpAt, state.commit);
 }
 
 function commitThrough(turn: Turn, index: number): void {

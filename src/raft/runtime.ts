@@ -7,7 +7,7 @@ import { Lateness } from '../base/lateness.js';
 import type { Random } from '../base/random.js';
 import { commandLine } from '../base/shell-command.js';
 import type { Timing } from '../base/timing.js';
-import type { RaftGroup } from '../gen/keychaindb/v1/log.js';
+import type { GroupMember, RaftGroup } from '../gen/keychaindb/v1/log.js';
 import type { GroupChange, RaftMessage } from '../gen/keychaindb/v1/raft.js';
 import { decodeBlock } from '../log/block.js';
 import type { EventLog, LogBlock } from '../log/event-log.js';
@@ -28,7 +28,7 @@ import {
 } from './core.js';
 import { isBlank, isFounded, persist, readDurable } from './durable-record.js';
 import { isAnswering } from './election.js';
-import { groupOf } from './group.js';
+import { groupOf, isAlone, isVoter } from './group.js';
 import type { Occurrence, RaftEffect, RaftInput } from './inputs.js';
 import { keptEntriesDefault, proposalsMax, snapshotEntriesDefault } from './limits.js';
 import { PeerLinks, probeLeader } from './peer-links.js';
@@ -57,8 +57,12 @@ export interface RaftOptions {
   readonly address: string;
   /** The group that this member founds; empty: it joins one. Once it has known a group, only the addresses are used. */
   readonly founders: ReadonlyMap<string, string>;
-  /** host:port at which the flags expect another member; by default as in `founders`. */
-  readonly listed?: (id: string) => readonly string[];
+  /** No other directory can have a founder's id, so all founders count as seen (decision 16). */
+  readonly isPledged?: boolean;
+  /** The host:port to try for another member, in order. By default the one in `founders`, and the group's. */
+  readonly addressesOf?: ((member: GroupMember) => readonly string[]) | undefined;
+  /** While this returns true, the only voter of a group does not elect itself (lone-voter.ts). */
+  readonly isListening?: (() => boolean) | undefined;
   /**
    * Called once if the folder is empty. Resolves with the newest term of the other members when it is certain that they depend
    * on nothing that a lost folder may have held. Until then this member takes no part. Absent: it takes part at once.
@@ -78,8 +82,11 @@ export interface RaftOptions {
   readonly keptEntries?: number;
   /** The cluster id from the data folder, or empty if it is not known yet. Messages of another cluster are ignored. */
   readonly clusterId: () => Uint8Array;
-  /** Called if the store turns out to be an older copy. This member then takes no part any more. Absent: that is fatal. */
-  readonly rolledBack?: (() => void) | undefined;
+  /**
+   * Called if the store turns out to be an older copy. This member then takes no part any more. Absent: that is fatal.
+   * @param caller host:port of the voter that has shown it, if this member has taken itself for the only one
+   */
+  readonly rolledBack?: ((caller?: string) => void) | undefined;
   /** Called once; after it the process must end. */
   readonly fatal: (error: unknown) => void;
 }
@@ -101,7 +108,10 @@ export async function startRaft(options: RaftOptions): Promise<RaftHandle> {
   const durable = await readDurable(options);
   const unsure = admission !== undefined && isBlank(durable);
   if (!unsure && !isFounded(durable) && founders.size > 0) {
-    const founded: RaftEvent = { type: 'GroupFounded', group: groupOf(founders) };
+    const founded: RaftEvent = {
+      type: 'GroupFounded',
+      group: groupOf(founders, options.isPledged),
+    };
     evolve(durable, founded);
     persist(options, founded, durable);
   }
@@ -142,7 +152,7 @@ export class RaftHandle implements RaftMember {
   readonly #lateness: Lateness;
   readonly #stopTicks: Cancel;
   #cancelElection: Cancel | undefined;
-  #linked: RaftGroup | undefined;
+  #linked: { readonly group: RaftGroup; readonly leader: string | undefined } | undefined;
   #nextToken = 1;
 
   constructor(options: RaftOptions, state: RaftState) {
@@ -182,6 +192,7 @@ export class RaftHandle implements RaftMember {
   #tick(): void {
     const now = this.#clock.monotonic();
     const lateMs = this.#lateness.stallMs;
+    if (this.#options.isListening?.() && isAlone(this.status.group, this.id)) return;
     if (!isIdle(this.state, now, lateMs)) this.#give({ type: 'Ticked', lateMs });
     // All members tick at the same moments: elections that are due between two ticks would take each other's votes.
     const left = this.state.electionAt - now;
@@ -225,7 +236,7 @@ export class RaftHandle implements RaftMember {
   get answering(): readonly string[] {
     const now = this.#clock.monotonic();
     const { members } = this.status.group;
-    return members.filter(({ id }) => isAnswering(this.state, id, now)).map((m) => m.address);
+    return members.filter((m) => isAnswering(this.state, m, now)).map((m) => m.address);
   }
 
   async propose(payload: Uint8Array, { timeoutMs }: Deadline): Promise<ProposeOutcome> {
@@ -294,7 +305,17 @@ export class RaftHandle implements RaftMember {
       }
     }
     this.#links.heard(message.from, message.address);
-    this.#give({ type: 'MessageReceived', message, blocks });
+    if (message.to === this.id || this.#mayBeForSuccessor(message))
+      this.#give({ type: 'MessageReceived', message, blocks });
+  }
+
+  /**
+   * A message for another member can prove that this server runs from an older copy (lone-voter.ts). It proves nothing to a separate
+   * coordinator: `cluster restore` keeps the cluster id, and a survivor of the former group may still dial.
+   */
+  #mayBeForSuccessor({ clusterId }: RaftMessage): boolean {
+    const { rolledBack, clusterId: own } = this.#options;
+    return rolledBack !== undefined && clusterId.byteLength > 0 && equalBytes(own(), clusterId);
   }
 
   #isOfOtherCluster({ clusterId }: RaftMessage): boolean {
@@ -329,7 +350,7 @@ export class RaftHandle implements RaftMember {
   }
 
   #effects(): Subscribers<RaftEffect> {
-    const { log, machine, address, clusterId } = this.#options;
+    const { log, machine, address, clusterId, rolledBack } = this.#options;
     return {
       reportStored: ({ id }) => {
         void log.settled().then(() => this.#give({ type: 'Stored', id }));
@@ -352,8 +373,17 @@ export class RaftHandle implements RaftMember {
       read: ({ token, index }) => this.#settle(token, { type: 'current', index }),
       removed: () => this.#onRemoved(),
       forgot: ({ index }) => {
-        if (this.#options.rolledBack === undefined) throw olderCopy(this.id, index);
-        this.#options.rolledBack();
+        if (rolledBack === undefined)
+          throw olderCopy(
+            this.id,
+            `entry ${index}, which ${this.id} has acknowledged, is not in it`,
+          );
+        rolledBack();
+      },
+      outgrown: ({ by }) => {
+        if (rolledBack === undefined)
+          throw olderCopy(this.id, `it knows of no other voter, but ${by.id} is one`);
+        rolledBack(by.address);
       },
     };
   }
@@ -377,18 +407,25 @@ export class RaftHandle implements RaftMember {
     waiting.settle(outcome);
   }
 
-  /** Keeps links to the members of the current group. */
+  /** Call this when `addressesOf` may have another answer. */
+  relink(): void {
+    this.#linked = undefined;
+    this.#link();
+  }
+
+  /** Voters keep links to each other. A learner has only its link to the leader, so that a large group has few of them. */
   #link(): void {
-    const { group } = currentGroup(this.state.durable);
-    if (group === this.#linked) return;
-    this.#linked = group;
-    // A member may have been started at a new address: try the one in the flags first.
-    const { founders, listed } = this.#options;
-    const reached = others(this.state).map(
-      ({ id, address }) =>
-        [id, [...(listed?.(id) ?? [founders.get(id) ?? address]), address]] as const,
+    const { id: own, leader, durable } = this.state;
+    const { group } = currentGroup(durable);
+    if (group === this.#linked?.group && leader === this.#linked.leader) return;
+    this.#linked = { group, leader };
+    const { founders, addressesOf = ({ id, address }) => [founders.get(id) ?? address, address] } =
+      this.#options;
+    const votes = isVoter(group, own);
+    const linked = others(this.state).filter(
+      ({ id, learner }) => leader === own || id === leader || (votes && !learner),
     );
-    this.#links.follow(new Map(reached));
+    this.#links.follow(new Map(linked.map((member) => [member.id, addressesOf(member)])));
   }
 
   #status(): RaftStatus {
@@ -398,7 +435,9 @@ export class RaftHandle implements RaftMember {
     const { group } = currentGroup(durable);
     const snapshot = snapshotId(durable.snapshot).index;
     const { last, first } = log;
-    return { id, role, leader, commit, applied, term, last, first, snapshot, group, isCurrent };
+    const isCaughtUp = applied >= this.state.caughtUpAt;
+    const indexes = { commit, applied, last, first, snapshot };
+    return { id, role, leader, term, ...indexes, group, isCurrent, isCaughtUp };
   }
 
   /** Most steps are heartbeats, which change none of this. */
@@ -411,6 +450,7 @@ export class RaftHandle implements RaftMember {
       before.term === durable.term &&
       before.commit === commit &&
       before.applied === applied &&
+      before.isCaughtUp === applied >= this.state.caughtUpAt &&
       before.group === currentGroup(durable).group &&
       before.snapshot === snapshotId(durable.snapshot).index &&
       before.last.index === durable.log.last.index;
@@ -418,10 +458,10 @@ export class RaftHandle implements RaftMember {
   }
 }
 
-function olderCopy(id: string, index: number): KeychainError {
+function olderCopy(id: string, evidence: string): KeychainError {
   return new KeychainError(
     'CORRUPT',
-    `the data directory of ${id} is an older copy: entry ${index}, which ${id} has acknowledged, is not in it, and votes may be missing too (or another process runs as ${id}, with a copy). ${id} takes no part with it. Replace it: ${commandLine(['cluster', 'remove'], [id])}, then start another one under a new --id, with an empty --data-dir and --join`,
+    `the data directory of ${id} is an older copy: ${evidence}, and votes may be missing too (or another process runs as ${id}, with a copy). ${id} takes no part with it. Replace it: ${commandLine(['cluster', 'remove'], [id])}, then start another one under a new --id, with an empty --data-dir and --join`,
   );
 }
 

@@ -149,13 +149,13 @@ interface PendingRead {
   readonly round: number;
 }
 
-/** A voter that is removed as soon as a majority of the remaining voters has answered. */
-interface Removal {
+/** A voter that is removed, or a learner that is promoted, as soon as a majority of the next voters has answered. */
+interface VoterChange {
   readonly id: string;
   readonly proposer: Proposer;
-  /** The round that a majority of the remaining voters has to answer. */
+  /** The round that they have to answer. */
   readonly round: number;
-  /** Monotonic milliseconds when the removal is given up. */
+  /** Monotonic milliseconds when the change is given up. */
   readonly until: number;
 }
 
@@ -216,6 +216,8 @@ export interface RaftState {
   /** Highest index known to be committed, and highest index handed to the state machine. */
   commit: number;
   applied: number;
+  /** The first commit index of which this process has known that it was the newest one; infinite until then. */
+  caughtUpAt: number;
   /** Highest index of the own log that is on the disk. */
   synced: number;
   /** The term that is on the disk, with the vote in it. */
@@ -250,7 +252,7 @@ export interface RaftState {
   askedReads: Map<number, number>;
   /** Reads that wait until their index is applied here. */
   readyReads: { readonly token: number; readonly index: number }[];
-  removal: Removal | undefined;
+  voterChange: VoterChange | undefined;
   transfer: Transfer | undefined;
   /** This member takes no part any more: it saw its own removal, or its folder is an older copy. */
   removed: boolean;
@@ -294,4 +296,12 @@ export function keep(map: Map<number, number>, id: number, token: number, max: n
   map.set(id, token);
   const oldest = map.keys().next();
   if (map.size > max && !oldest.done) map.delete(oldest.value);
+}
+
+/** §5.4.1: the log with the later term in its last entry is newer; of equal terms the longer one. */
+export function isUpToDate(candidate: EntryId, own: EntryId): boolean {
+  return (
+    candidate.generation > own.generation ||
+    (candidate.generation === own.generation && candidate.index >= own.index)
+  );
 }

@@ -2,6 +2,7 @@ import { noBytes } from '../base/bytes.js';
 import type { RaftMessage } from '../gen/keychaindb/v1/raft.js';
 import type { Decision } from '../log/loop/loop.js';
 import type { Moment, RaftEffect, Refusal } from './inputs.js';
+import { aloneSince } from './lone-voter.js';
 import { evolve, keepsLog, type Proposer, type RaftEvent, type RaftState } from './state.js';
 
 /** One step in the making: events are applied at once, effects are collected. */
@@ -50,10 +51,12 @@ export class Turn {
   ): void {
     const { id, durable } = this.state;
     const term = options.term ?? durable.term;
+    const since = aloneSince(this.state);
+    const alone = since && { aloneSince: since };
     const effect: RaftEffect = {
       type: 'send',
       // The shell fills in the cluster id and the address, which are the same in all messages.
-      message: { from: id, to, term, clusterId: noBytes, address: '', message },
+      message: { from: id, to, term, clusterId: noBytes, address: '', message, ...alone },
     };
     (options.afterSync ? this.#then : this.effects).push(effect);
   }

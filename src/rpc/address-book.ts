@@ -68,6 +68,10 @@ export class AddressBook {
     if (view !== undefined && view.epoch >= (this.#view?.epoch ?? 0)) this.#view = view;
   }
 
+  get view(): View | undefined {
+    return this.#view;
+  }
+
   /**
    * The addresses at which an operator has placed this server: in the flags, in the view, or by `MemberAdd` and `MemberUpdate`. Nothing
    * that a caller says is among them.

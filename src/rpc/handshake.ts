@@ -78,6 +78,8 @@ export class Handshake {
   readonly cluster: OwnCluster;
   readonly peers: AddressBook;
   readonly keys: KeyRing | undefined;
+  /** Set when the coordinator of this process is prepared for records that the previous release can't read. */
+  isUpgraded = false;
   #said: Said;
   #headers: Readonly<Record<string, string>>;
   readonly #own: { readonly process: string; readonly version: ProtocolVersion };
@@ -211,7 +213,7 @@ export class Handshake {
       process: named(said.process ?? where),
       version: said.version && named(said.version),
     };
-    const why = whyRefused(this.#own, peer);
+    const why = whyRefused(this.#own, peer, this.isUpgraded);
     if (why === undefined) this.#refused.delete(peer.process);
     else this.#note(peer.process, why.metadata['peerVersion'], why);
     return why;

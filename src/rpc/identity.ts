@@ -70,7 +70,7 @@ export function mayActAs({ names }: Identity, role: CertifiedRole, id?: string):
   });
 }
 
-/** The coordinator of a server that was replaced is called `ID-2`, `ID-3` and so on. */
+/** The member id of a server that has joined is its name, a dash and a number. */
 function isReplacement({ id }: CertifiedName, coordinator: string): boolean {
   return coordinator.startsWith(`${id}-`) && /^\d+$/.test(coordinator.slice(id.length + 1));
 }

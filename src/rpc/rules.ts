@@ -75,7 +75,7 @@ const forStatus = {
   callers: ['coordinator', 'node', 'proxy', 'operator'],
   isForClients: true,
 } as const;
-/** Proxies pass the verbs of operators on. Servers with a lost disk, and new coordinators, make room for themselves. */
+/** Proxies pass the verbs of operators on. A separate coordinator adds and replaces itself. */
 const forOperators = {
   callers: ['coordinator', 'proxy', 'operator'],
   isForOperators: true,
@@ -122,7 +122,6 @@ const rules: ReadonlyMap<string, Rule> = new Map([
   rule(RaftService.messages, { ...betweenCoordinators, callerIn: voterOf, answererIn: voterOf }),
   rule(RaftService.prepareRecords, betweenCoordinators),
   rule(RaftService.meet, { ...betweenCoordinators, crossesClusters: true, isKeyless: true }),
-  rule(RaftService.probeAddress, betweenCoordinators),
 
   rule(KeyExchangeService.getKey, forKeys),
   rule(KeyExchangeService.getPublicKey, forKeys),
@@ -134,6 +133,7 @@ const rules: ReadonlyMap<string, Rule> = new Map([
     // A heartbeat without an id belongs to no member.
     callerIn: ({ id }) => id || undefined,
   }),
+  rule(CoordinatorService.hello, betweenCoordinators),
   rule(CoordinatorService.watchViews, forStatus),
   rule(CoordinatorService.getMembers, forStatus),
   rule(CoordinatorService.chainStatus, forStatus),

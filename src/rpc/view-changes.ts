@@ -15,7 +15,6 @@ export const viewChanges = [
   'setChainLength',
   'setMinCopies',
   'setChainZones',
-  'addWitness',
   'changeEtcdMember',
 ] as const;
 

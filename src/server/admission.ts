@@ -1,7 +1,7 @@
 import { type Clock, pause } from '../base/clock.js';
 import { KeychainError } from '../base/errors.js';
 import { commandLine } from '../base/shell-command.js';
-import type { AskStatus } from '../coordinator/group.js';
+import { type AskStatus, statusOf } from '../coordinator/group.js';
 import {
   type ClusterStatusResponse,
   CoordinatorService,
@@ -77,7 +77,7 @@ export async function refuseTwin(
 ): Promise<void> {
   if (registered === '' || registered === address) return;
   const answer = await ask(registered, askMs).catch(() => undefined);
-  if (answer?.coordinators.some((c) => c.id === id && c.answered) !== true) return;
+  if (answer === undefined || statusOf(id, answer)?.answered !== true) return;
   throw new KeychainError(
     'MEMBER_EXISTS',
     `${id} runs at ${registered}: choose another --id, with an empty --data-dir (a separate coordinator also needs --join)`,

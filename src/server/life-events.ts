@@ -56,7 +56,7 @@ const lostVotes = {
 const lines: { [Type in keyof LifeEvents]?: (event: EventOf<Type>, id: string) => Line } = {
   Waiting: ({ why, isLong }, id) => [isLong ? 'warn' : 'info', `${id} waits: ${why}`],
   Founded: ({ clusterId }, id) => ['info', `${id} founds the new cluster ${clusterId}`],
-  Joined: ({ coordinator }, id) => ['info', `${id} joins the coordinators as ${coordinator}`],
+  Joined: ({ coordinator }, id) => ['info', `${id} joins the cluster as ${coordinator}`],
   DiskReplaced: ({ dir, at }, id) => [
     'warn',
     `${id} runs with an empty --data-dir (${dir}) since ${new Date(at).toJSON()}, and the chain knew ${id} with another store: is its disk mounted?`,

@@ -18,11 +18,11 @@ import type { LifeEvent } from './life-events.js';
 export type Restart = Kinds<{
   /** R36. A server has stored the succession, and a witness has no store for it. */
   recovered: { unstored?: Succession };
-  voteAdded: { name: string };
-  /** `rolledBack`: the store has a note, and the next start replaces it. */
-  voteLost: { cause: 'removed' | 'rolledBack' };
+  /** S6: it draws a new member id. `isRemoved`: the cluster keeps it out. */
+  retired: { isRemoved: boolean };
+  /** The store has a note, and the next start replaces it. */
+  rolledBack: object;
   copyRestored: { copy: QuarantinedCopy };
-  removed: object;
 }>;
 
 export type Phase = Kinds<{
@@ -34,8 +34,6 @@ export type Phase = Kinds<{
   noVote: { deadline: number };
   empty: object;
   opening: object;
-  joining: object;
-  voteless: object;
   running: object;
   restarting: { restart: Restart };
   removed: object;
@@ -53,9 +51,9 @@ export interface Inspection {
   /** A restore has made it, and no node has run on it. */
   readonly isRestored: boolean;
   readonly isVoteDamaged: boolean;
-  /** It has no vote, and its stored view keeps it out (S5). */
+  /** Its cluster has told it to stay out (S5). */
   readonly isRemoved: boolean;
-  /** It has no vote, and names no cluster. */
+  /** It has no member id, and names no cluster. */
   readonly isEmpty: boolean;
 }
 
@@ -74,7 +72,6 @@ export type LifeInput = Kinds<{
   Listening: object;
   /** Clients are served. Workers that are still starting can't be stopped for a restart. */
   Served: object;
-  Placed: { hasVote: boolean };
   /** Once in `tickMs` while a server is served. `others`: the nodes outside the chain. */
   Ticked: { hearsCluster: boolean; others: number };
   SurveyEnded: object;
@@ -94,14 +91,11 @@ export type Job = Kinds<{
   giveUpVote: { why: string };
   foundOrJoin: object;
   openRoles: object;
-  completeMembership: object;
-  takeFreeVote: object;
-  awaitRemoval: object;
+  checkMembership: object;
   startTicks: object;
   seekSuccessor: object;
   closeRoles: { leaves: boolean; restart?: Restart };
   awaitReturn: object;
-  closeProbes: object;
 }>;
 
 export type LifeEffect =
@@ -124,10 +118,7 @@ export interface LifeState {
 
 type Trigger = LifeInput['type'] | Restart['type'];
 /** The facts that the guards of the transitions ask for. */
-type Facts = Partial<Inspection> & { readonly hasVote?: boolean } & Pick<
-    LifeState,
-    'isServer' | 'phase'
-  >;
+type Facts = Partial<Inspection> & Pick<LifeState, 'isServer'>;
 export type Transition = readonly [
   from: readonly PhaseName[],
   trigger: Trigger,
@@ -135,13 +126,10 @@ export type Transition = readonly [
   guard?: (facts: Facts) => boolean | undefined,
 ];
 
-const serving = ['joining', 'voteless', 'running'] as const;
-const withRoles = ['opening', ...serving] as const;
-const ending = ['restarting', 'stopping', 'removed'] as const;
+const withRoles = ['opening', 'running'] as const;
+const ending = ['restarting', 'stopping'] as const;
 
 const isEmptyServer = ({ isServer, isEmpty }: Facts): boolean | undefined => isServer && isEmpty;
-const isRemoval = ({ phase }: Facts): boolean =>
-  phase.type === 'restarting' && phase.restart.type === 'removed';
 
 /** By the words that the diagram shows. The first row that fits is taken. */
 export const transitions = {
@@ -158,7 +146,7 @@ export const transitions = {
     'noVote',
     (f) => f.isVoteDamaged,
   ],
-  'its stored view keeps it out': [['inspecting'], 'Inspected', 'removed', (f) => f.isRemoved],
+  'it was removed': [['inspecting'], 'Inspected', 'removed', (f) => f.isRemoved],
   'it is a server without data': [['inspecting'], 'Inspected', 'empty', isEmptyServer],
   'it has data, or a separate role': [['inspecting'], 'Inspected', 'opening'],
   'another server runs from the same backup': [['restored'], 'SameBackupFound', 'moving'],
@@ -168,21 +156,15 @@ export const transitions = {
   'the damaged store is replaced': [['noVote'], 'VoteReplaced', 'opening'],
   'it has restored the archive': [['empty'], 'BackupRestored', 'inspecting'],
   'it has founded or joined a cluster': [['empty'], 'Admitted', 'opening'],
-  'it listens, and is a server': [['opening'], 'Listening', 'joining', (f) => f.isServer],
-  'it listens, and has a separate role': [['opening'], 'Listening', 'running'],
-  'it has its place and its vote': [['joining'], 'Placed', 'running', (f) => f.hasVote],
-  'it is a replica, or no vote is free': [['joining'], 'Placed', 'voteless'],
-  'it has got a vote': [['joining', 'voteless'], 'voteAdded', 'restarting'],
-  'an operator has removed it': [serving, 'removed', 'restarting'],
+  'it listens': [['opening'], 'Listening', 'running'],
+  'its member id is retired': [['running'], 'retired', 'restarting'],
   'it has founded or found a successor': [withRoles, 'recovered', 'restarting'],
-  'its vote was removed or rolled back': [withRoles, 'voteLost', 'restarting'],
+  'its vote was rolled back': [withRoles, 'rolledBack', 'restarting'],
   'it abandons a state transfer': [withRoles, 'copyRestored', 'restarting'],
-  'it is told to stop': [serving, 'Signalled', 'stopping'],
-  'its roles are closed after its removal': [['restarting'], 'Closed', 'removed', isRemoval],
+  'it is told to stop': [['running'], 'Signalled', 'stopping'],
   'its roles are closed': [['restarting'], 'Closed', 'inspecting'],
   'it was added again, or its cluster has a successor': [['removed'], 'Admitted', 'inspecting'],
   'it is told to stop during a restart': [['restarting'], 'Signalled', 'stopping'],
-  'it is told to stop after its removal': [['removed'], 'Signalled', 'stopping'],
   'all is closed': [['stopping'], 'Closed', 'stopped'],
   'no repair of a store is safe': [
     ['moving', 'noVote', ...withRoles, 'restarting', 'stopping'],
@@ -193,8 +175,6 @@ export const transitions = {
 
 /** The inputs that change nothing in a phase. They come from jobs and timers that began before the roles were told to close. */
 const lateInputs: Partial<Record<LifeInput['type'], readonly PhaseName[]>> = {
-  Admitted: ['stopping'],
-  Placed: ending,
   Ticked: ending,
   SurveyEnded: ending,
   RestartNeeded: ending,
@@ -208,8 +188,7 @@ const polls = {
   restored: ['compareBackups', 250],
   noVote: ['replaceVote', 500],
   empty: ['foundOrJoin', 200],
-  joining: ['completeMembership', 250],
-  voteless: ['takeFreeVote', 1_000],
+  running: ['checkMembership', 500],
   removed: ['awaitReturn', 1_000],
 } as const satisfies Partial<Record<PhaseName, readonly [Job['type'], number]>>;
 
@@ -234,7 +213,7 @@ export function lifeStep(state: LifeState, input: LifeInput, now: number): Step 
   const within = stepWithin(state, input, now);
   if (within !== undefined) return within;
   const trigger = input.type === 'RestartNeeded' ? input.restart.type : input.type;
-  const facts = { ...input, isServer: state.isServer, phase: state.phase };
+  const facts = { ...input, isServer: state.isServer };
   const found = Object.entries<Transition>(transitions).find(
     ([, [phases, on, , guard]]) =>
       phases.includes(from) && on === trigger && (!guard || guard(facts)),
@@ -327,11 +306,10 @@ function effectsOf(state: LifeState, input: LifeInput, next: Phase): readonly Li
     case 'opening':
       return [{ type: 'openRoles' }];
     case 'running':
-      return isServer ? [{ type: 'awaitRemoval' }] : [];
+      return isServer ? [{ type: 'checkMembership' }] : [];
     case 'restarting':
       return isServed ? [closeFor(next.restart)] : [];
     case 'stopping':
-      if (phase.type === 'removed') return [{ type: 'closeProbes' }];
       // A restart that has begun to close the roles finishes its work on the stores.
       if (phase.type === 'restarting' && isServed) return [];
       return [{ type: 'closeRoles', leaves: input.type === 'Signalled' && input.leaves }];
@@ -344,9 +322,7 @@ function effectsOf(state: LifeState, input: LifeInput, next: Phase): readonly Li
   }
 }
 
-/** A node leaves the chain first if only its server's vote changes: then the cluster is well, and need not wait for it. */
+/** The chain has gone on without a node that restarts, or has no use for its leave. */
 function closeFor(restart: Restart): Job {
-  const leaves =
-    restart.type === 'voteAdded' || (restart.type === 'voteLost' && restart.cause === 'removed');
-  return { type: 'closeRoles', leaves, restart };
+  return { type: 'closeRoles', leaves: false, restart };
 }

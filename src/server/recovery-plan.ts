@@ -1,17 +1,19 @@
 import { assert } from '../base/assert.js';
 import { equalBytes, noBytes, toHex } from '../base/bytes.js';
 import { KeychainError } from '../base/errors.js';
+import { recordLevelKnown } from '../base/record-level.js';
 import { withRecoveredCopies } from '../coordinator/registry/min-copies.js';
+import { withoutMemberIds, withServer } from '../coordinator/registry/server-table.js';
 import { epochsAhead } from '../copy/backup/restore-coordinator.js';
 import { Member, MemberState, type View } from '../gen/keychaindb/v1/coordinator.js';
-import type { RaftGroup } from '../gen/keychaindb/v1/log.js';
 import type {
   RecoveryPlan,
   Succession,
   SurvivingCopy,
   Survivor,
 } from '../gen/keychaindb/v1/recovery.js';
-import { everyoneIn, isSurvivor, kindOf, listedIn, nodesOf } from '../model/view.js';
+import { nameOf, newMemberId, retiredIds, votersMax } from '../model/servers.js';
+import { isSurvivor, kindOf, listedIn, nodesOf } from '../model/view.js';
 
 /*
  * R36: the decisions of a recovery, as pure functions of what the servers answer.
@@ -46,8 +48,10 @@ function answeringQuorum(survivors: readonly Survivor[]): readonly string[] | un
   const answering = survivors.flatMap(({ coordinator }) =>
     removed.has(coordinator) ? [] : coordinator,
   );
-  for (const { group } of survivors) {
+  for (const { group, coordinator } of survivors) {
     const voters = (group?.members ?? []).flatMap(({ id, learner }) => (learner ? [] : id));
+    // No decision needs a learner, so its group may be of any age.
+    if (!voters.includes(coordinator)) continue;
     const running = voters.filter((id) => answering.includes(id));
     if (2 * running.length > voters.length) return running;
   }
@@ -69,7 +73,8 @@ export function successorIn(survey: Survey): Succession | undefined {
     .sort((a, b) => (b.view?.lineage ?? 0) - (a.view?.lineage ?? 0));
   if (newest === undefined) return undefined;
   if (survivorsIn(survey).some((each) => hasLaterWrites(each, newest))) return undefined;
-  const addresses = [newest, ...(newest.group?.members ?? [])].map(({ address }) => address);
+  const voters = newest.group?.members.filter(({ learner }) => !learner) ?? [];
+  const addresses = [newest, ...voters].map(({ address }) => address);
   return { view: newest.view, addresses: [...new Set(addresses)], group: undefined };
 }
 
@@ -117,7 +122,8 @@ export function planRecovery(survey: Survey, planner: string): RecoveryPlan {
   const answering = new Set(survivors.flatMap(({ id }) => id || []));
   const nodes = listedIn(newest);
   const separate = survivors
-    .flatMap(({ group }) => group?.members ?? [])
+    .flatMap(({ group }) => group?.members.filter(({ learner }) => !learner) ?? [])
+    .filter(({ id }) => nameOf(newest, id) === undefined && !retiredIds(newest).has(id))
     .filter(({ address }) => !nodes.some((node) => node.address === address))
     .filter(({ id }) => !survivors.some((each) => each.id !== '' && each.coordinator === id));
   const known = new Set([...nodes, ...separate].map(({ id }) => id));
@@ -202,18 +208,23 @@ export function foundSuccessor(
   const own = nodesOf(former).find((m) => m.id === id);
   // V3: the cluster goes on in the zone of a replica, so it needs members and votes there.
   const newZone = own !== undefined && kindOf(own) === 'replica' ? own.zone : undefined;
-  const others = nodesOf(former)
-    .filter((m) => m.id !== id && m.address !== address)
-    .map((m) => ({
-      ...blank,
-      id: m.id,
-      address: m.address,
-      zone: m.zone,
-      ...(newZone !== undefined && m.zone === newZone && m.learner !== true
-        ? { spare: false }
-        : { spare: m.spare, surplus: m.surplus, ...(m.learner && { learner: true, isNew: true }) }),
-      state: MemberState.OFFLINE,
-    }));
+  const rest = nodesOf(former).filter((m) => m.id !== id && m.address !== address);
+  const inZone = rest.filter((m) => newZone !== undefined && m.zone === newZone && !m.learner);
+  const promoted = inZone.slice(0, votersMax - 1);
+  // K3: a closed cluster admits a server only at its listed address.
+  const moved = survivors.filter((each) =>
+    listedIn(former).every((m) => m.address !== each.address),
+  );
+  const others = rest.map((m) => ({
+    ...blank,
+    id: m.id,
+    address: moved.find((each) => each.id === m.id)?.address ?? m.address,
+    zone: m.zone,
+    ...(promoted.includes(m)
+      ? { spare: false }
+      : { spare: m.spare, surplus: m.surplus, ...(m.learner && { learner: true, isNew: true }) }),
+    state: MemberState.OFFLINE,
+  }));
   const epoch = former.epoch + epochsAhead;
   const predecessors = [...(former.recoveredFrom?.clusterIds ?? []), former.clusterId];
   const { storeId, last } = kept.copy;
@@ -231,8 +242,8 @@ export function foundSuccessor(
       clusterIds: predecessors.slice(-predecessorsMax),
       recoveries: [...(former.recoveredFrom?.recoveries ?? []), recovery].slice(-predecessorsMax),
     },
-    // The entry of R27 needs this level.
-    records: Math.max(1, former.records),
+    // The other servers can join only at this level.
+    records: recordLevelKnown,
     // The restarted node has this store, and so R10 reinstates it.
     members: [
       {
@@ -249,23 +260,9 @@ export function foundSuccessor(
     // V4: the named zones may be the lost ones.
     zones: undefined,
   };
-  const view = withRecoveredCopies(successor, new Set(survivors.map((each) => each.id)));
-  return { view, addresses: [address], group: loneGroup(kept, survivors, former) };
-}
-
-/** No coordinator gets an old id: a lost server may have voted under it. */
-function loneGroup(
-  { id, address }: Survivor,
-  survivors: readonly Survivor[],
-  former: View,
-): RaftGroup {
-  const groups = survivors.flatMap(({ group }) => group ?? []);
-  const named = [...groups.flatMap(({ members }) => members), ...everyoneIn(former)];
-  const removed = new Set([...groups.flatMap((group) => group.removed), ...named.map((m) => m.id)]);
-  let count = 2;
-  while (removed.has(`${id}-${count}`)) count += 1;
-  return {
-    members: [{ id: `${id}-${count}`, address, learner: false, seen: true }],
-    removed: [...removed],
-  };
+  const memberId = newMemberId(id, clusterId);
+  const founded = withServer(withoutMemberIds({ ...successor, ofServers: true }), id, memberId);
+  const view = withRecoveredCopies(founded, new Set(survivors.map((each) => each.id)));
+  const members = [{ id: memberId, address, learner: false, seen: true }];
+  return { view, addresses: [address], group: { members, removed: [] } };
 }

@@ -54,9 +54,8 @@ export async function unrefused(
 function addressesIn({ view, group }: Survivor, withReplicas: boolean): readonly string[] {
   const nodes =
     view === undefined ? [] : everyoneIn(view).filter((m) => withReplicas || isFullMember(m));
-  return [...nodes, view?.witness, ...(group?.members ?? [])].flatMap(
-    (each) => each?.address ?? [],
-  );
+  const voters = group?.members.filter(({ learner }) => !learner) ?? [];
+  return [...nodes, view?.witness, ...voters].flatMap((each) => each?.address ?? []);
 }
 
 async function ask(
@@ -73,8 +72,8 @@ async function ask(
     if (isDown || leftMs <= 0 || clusterId.byteLength === 0) throw error;
     // A separate coordinator has no such method. Its vote still counts.
     const { coordinators, leader } = await askStatus(network, toHex(clusterId))(address, leftMs);
-    const members = coordinators.map(({ id, address, learner }) => ({
-      id,
+    const members = coordinators.map(({ id, memberId = id, address, learner }) => ({
+      id: memberId,
       address,
       learner,
       seen: true,

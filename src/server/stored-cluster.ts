@@ -6,7 +6,7 @@ import { rememberSeen } from '../chain/store/node-store.js';
 import type { View } from '../gen/keychaindb/v1/coordinator.js';
 import type { Contact, DataFolder } from '../log/directory/data-folder.js';
 import { getChecked } from '../log/engine/record.js';
-import { everyoneIn, isFullMember, kindOf, listedIn, removedIn } from '../model/view.js';
+import { everyoneIn, isFullMember, listedIn, removedIn } from '../model/view.js';
 import type { OwnCluster } from '../rpc/own-cluster.js';
 import type { Dialer } from '../rpc/streams/channel.js';
 import type { Host } from './host.js';
@@ -22,8 +22,6 @@ export interface StoredCluster {
   /** host:port of the other full members. Among servers these include the coordinators, which may not be stored. */
   readonly members: readonly string[];
   readonly view: View | undefined;
-  /** A replica, which gets no vote. Undefined: the view lacks the node. */
-  readonly isSpare: boolean | undefined;
   /** host:port at which the cluster knows this server. */
   readonly address: string | undefined;
 }
@@ -40,13 +38,11 @@ export function clusterIn(
   contact: Contact | undefined,
 ): StoredCluster {
   const all = seen === undefined ? [] : everyoneIn(seen);
-  const own = all.findLast((member) => member.id === id);
   return {
     clusterId: seen?.clusterId ?? (contact ? Buffer.from(contact.clusterId, 'hex') : noBytes),
     coordinators: contact?.coordinators ?? [],
     members: all.flatMap((each) => (isFullMember(each) && each.id !== id ? each.address : [])),
     view: seen,
-    isSpare: own && kindOf(own) === 'replica',
     address:
       (seen &&
         [...removedIn(seen), ...listedIn(seen)].findLast((each) => each.id === id)?.address) ||

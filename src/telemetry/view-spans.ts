@@ -5,6 +5,7 @@ import {
   MemberState,
   type View,
 } from '../gen/keychaindb/v1/coordinator.js';
+import { serverNamed, serversOf } from '../model/servers.js';
 import { isServing } from '../model/view.js';
 import type { SpanLink } from './span.js';
 import { spanIdOf, traceIdNamed } from './span-ids.js';
@@ -53,7 +54,12 @@ function describeRest(before: View | undefined, after: View): string {
   if (JSON.stringify(before?.etcdMembers) !== JSON.stringify(after.etcdMembers))
     return "etcd's member list";
   if (before?.records !== after.records) return `record level ${after.records}`;
-  return 'the chain stays as it is';
+  const admitted = serversOf(after).find(
+    ({ name, memberId }) => serverNamed(before, name)?.memberId !== memberId,
+  );
+  return admitted
+    ? `${admitted.name} has the member id ${admitted.memberId}`
+    : 'the chain stays as it is';
 }
 
 const roleTexts: Readonly<Record<string, string>> = {

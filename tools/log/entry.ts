@@ -139,6 +139,10 @@ function coordinatorView(entry: Envelope): EntryView {
       const { id, ...rest } = command.value;
       return member(entry, kebab(command.$case), id, rest);
     }
+    case 'admitServer': {
+      const { name = '', memberId = '', address = '' } = command.value.hello ?? {};
+      return member(entry, 'admit-server', name, { memberId, address });
+    }
     case 'changeEtcdMember': {
       const { id, change } = command.value;
       const fields = change?.$case === 'address' ? { address: change.value } : change?.value;

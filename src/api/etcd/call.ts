@@ -1,14 +1,13 @@
-import { createHash } from 'node:crypto';
 import { noBytes } from '../../base/bytes.js';
 import type { Cancel, Clock } from '../../base/clock.js';
 import type { ProxySettings } from '../../base/settings.js';
 import type { ResponseHeader } from '../../gen/etcdserverpb/header.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import type { OperationResult } from '../../gen/keychaindb/v1/kv.js';
+import { memberNumberIn, numberOf } from '../../model/etcd-numbers.js';
 import type { OperationLimits } from '../../model/operations/limits.js';
 import { askedOf, isRead, responseTo } from '../../model/operations/lookup.js';
 import type { RequestOf, ResponseOf, Verb } from '../../model/operations/operation.js';
-import { etcdMembersOf } from '../../model/view.js';
 import { type Call, timeoutOf } from '../../rpc/call.js';
 import type { Definition } from '../../rpc/method.js';
 import { type Executor, failureOf } from '../../rpc/operations.js';
@@ -47,7 +46,6 @@ export interface EtcdContext {
   readonly settings: ProxySettings;
   /** The name of this process. */
   readonly name: string;
-  readonly memberId: string;
   readonly clock: Clock;
   readonly view: () => View | undefined;
   readonly sorts: SortMemory;
@@ -55,8 +53,21 @@ export interface EtcdContext {
   readonly named: { revision: number };
 }
 
-/** The ids of clusters as numbers. */
-const clusterNumbers = new WeakMap<Uint8Array, string>();
+type Numbers = Pick<ResponseHeader, 'clusterId' | 'memberId'>;
+
+/** Every header needs them, so they are computed once for each view. */
+const numbers = new WeakMap<View, Numbers & { readonly name: string }>();
+
+function numbersIn(view: View | undefined, name: string): Numbers {
+  if (view === undefined) return { clusterId: '0', memberId: memberNumberIn(view, name) };
+  let known = numbers.get(view);
+  if (known?.name !== name) {
+    const clusterId = view.clusterId.byteLength === 0 ? '0' : numberOf(view.clusterId);
+    known = { name, clusterId, memberId: memberNumberIn(view, name) };
+    numbers.set(view, known);
+  }
+  return known;
+}
 
 /** One call of a client. It is the port of all translations. */
 export class EtcdCall {
@@ -172,13 +183,7 @@ export class EtcdCall {
     const { named } = this.#context;
     if (revision > named.revision) named.revision = revision;
     const view = this.#context.view();
-    const bytes = view?.clusterId ?? noBytes;
-    let clusterId = bytes === noBytes ? '0' : clusterNumbers.get(bytes);
-    if (clusterId === undefined) {
-      clusterId = numberOf(bytes);
-      clusterNumbers.set(bytes, clusterId);
-    }
-    const memberId = announcedIdIn(view, this.#context.name) ?? this.#context.memberId;
+    const { clusterId, memberId } = numbersIn(view, this.#context.name);
     return { clusterId, memberId, revision, raftTerm: view?.epoch ?? 0 };
   }
 
@@ -206,26 +211,4 @@ export interface AskedServer {
   /** The client has connected with TLS. */
   readonly hasTls: boolean;
   readonly view: View | undefined;
-}
-
-/** etcd's ids are numbers. These have 63 bits, because some clients read them with a sign, and are never 0. */
-function numberOf(bytes: Uint8Array): string {
-  const first = Buffer.alloc(8);
-  first.set(bytes.subarray(0, 8));
-  return String(BigInt.asUintN(63, first.readBigUInt64BE()) || 1n);
-}
-
-function announcedIdIn(view: View | undefined, name: string): string | undefined {
-  for (const { id, node } of etcdMembersOf(view)) if (node === name) return id;
-  return undefined;
-}
-
-/** A server keeps the number that `MemberAdd` gave it before it had a name. */
-export function memberIdIn(view: View | undefined, name: string): string {
-  return announcedIdIn(view, name) ?? memberIdOf(name);
-}
-
-/** The number of a member with this name that was never announced. */
-export function memberIdOf(name: string): string {
-  return numberOf(createHash('sha256').update(name).digest());
 }

@@ -7,13 +7,13 @@ import {
   type StatusResponse,
 } from '../../gen/etcdserverpb/maintenance.js';
 import type { DescribeResponse } from '../../gen/keychaindb/v1/server.js';
+import { memberNumberIn } from '../../model/etcd-numbers.js';
 import { headOf, nodesOf, servingOf } from '../../model/view.js';
 import type { Definition } from '../../rpc/method.js';
 import { needConfirmedRoot, needRoot, needUser } from './auth.js';
 import {
   type EtcdCall,
   etcdVersion,
-  memberIdIn,
   storageVersion,
   type Translation,
   translation,
@@ -106,7 +106,7 @@ async function status(call: EtcdCall, options: ClusterOptions): Promise<StatusRe
     header,
     version: etcdVersion,
     storageVersion,
-    leader: head === undefined ? '0' : memberIdIn(call.server.view, head.id),
+    leader: head === undefined ? '0' : memberNumberIn(call.server.view, head.id),
     errors: [
       ...(head === undefined ? [etcdError('noLeader').message] : []),
       ...space.alarms.map(({ memberID }) => `memberID:${memberID} alarm:NOSPACE `),
@@ -153,7 +153,7 @@ async function moveLeader(
 ): Promise<MoveLeaderResponse> {
   await needConfirmedRoot(call);
   const serving = servingOf(call.server.view).map(({ id }) => id);
-  const head = serving.find((id) => memberIdIn(call.server.view, id) === target);
+  const head = serving.find((id) => memberNumberIn(call.server.view, id) === target);
   if (head === undefined) throw etcdError('badTransferee');
   const ids = [head, ...serving.filter((id) => id !== head)];
   await coordinators.reorderChain({ ids, expectedEpoch: 0 }, changeMs);

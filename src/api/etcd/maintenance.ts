@@ -12,10 +12,11 @@ import {
   type SnapshotRequest,
   type SnapshotResponse,
 } from '../../gen/etcdserverpb/maintenance.js';
+import { memberNumberIn } from '../../model/etcd-numbers.js';
 import type { ClusterVerbs } from '../../rpc/retry/cluster-verbs.js';
 import type { Acceptor, Channel } from '../../rpc/streams/channel.js';
 import { needRoot, needUser } from './auth.js';
-import { type EtcdCall, memberIdIn, storageVersion } from './call.js';
+import { type EtcdCall, storageVersion } from './call.js';
 import { EtcdError, etcdError, failStream } from './errors.js';
 import { plainPage } from './keys.js';
 import { newestRevision } from './revision.js';
@@ -42,7 +43,7 @@ export async function spaceOfHead({ coordinators }: Pick<AlarmOptions, 'coordina
   const quotaBytes = node?.vitals?.quotaBytes ?? 0;
   if (!node?.vitals?.noSpace) return { alarms: [], quotaBytes };
   return {
-    alarms: [{ memberID: memberIdIn(status?.view, node.id), alarm: AlarmType.NOSPACE }],
+    alarms: [{ memberID: memberNumberIn(status?.view, node.id), alarm: AlarmType.NOSPACE }],
     quotaBytes,
   };
 }

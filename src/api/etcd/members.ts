@@ -1,4 +1,3 @@
-import { toHex } from '../../base/bytes.js';
 import { type Clock, waitAtMost } from '../../base/clock.js';
 import { KeychainError, type Reason } from '../../base/errors.js';
 import {
@@ -14,10 +13,11 @@ import type {
   EtcdMember,
   View,
 } from '../../gen/keychaindb/v1/coordinator.js';
+import { memberNumberIn, newNumber, numberOfName } from '../../model/etcd-numbers.js';
 import { etcdMembersOf, nodesOf, removedIn } from '../../model/view.js';
 import type { ClusterVerbs } from '../../rpc/retry/cluster-verbs.js';
 import { needConfirmedRoot, needUser } from './auth.js';
-import { type EtcdCall, memberIdIn, memberIdOf, type Translation, translation } from './call.js';
+import { type EtcdCall, type Translation, translation } from './call.js';
 import { type EtcdErrorName, etcdError } from './errors.js';
 import { stalledWaitMs } from './revision.js';
 import type { ServerDirectory } from './servers.js';
@@ -101,7 +101,7 @@ async function listMembers(
   if (nodesOf(view).some(({ id }) => id === node?.id))
     return { header: call.header(0), members: await membersIn(call, view, options) };
   const alone = {
-    ID: memberIdIn(view, name),
+    ID: memberNumberIn(view, name),
     name,
     peerURLs: [urlOf(node?.address ?? address, hasTls)],
     clientURLs: [urlOf(address, hasTls)],
@@ -130,7 +130,7 @@ async function membersIn(
   const started = servers.map(({ id, address, learner = false }) => {
     const known = announced.find((each) => each.node === id);
     return {
-      ID: memberIdIn(view, id),
+      ID: memberNumberIn(view, id),
       name: id,
       peerURLs: [urlOf(known?.address || address, hasPeerTls)],
       clientURLs: [...(id === node?.id ? extra : []), ...directory.urlsOf(id)],
@@ -167,8 +167,7 @@ async function add(
   options: MemberOptions,
 ): Promise<{ readonly member: Member }> {
   const address = addressIn(peerURLs, options);
-  // No name has a space, and no epoch comes twice.
-  const id = memberIdOf(`${toHex(view.clusterId)} ${view.epoch} ${address}`);
+  const id = newNumber(view, address);
   await change({ id, node: '', change: { $case: 'add', value: { address, learner } } }, options);
   return { member: unstartedMember({ id, address, learner }, options) };
 }
@@ -179,13 +178,13 @@ function update(
   options: MemberOptions,
 ): Promise<object> {
   const value = addressIn(peerURLs, options);
-  const node = nodesOf(view).find(({ id }) => memberIdIn(view, id) === ID)?.id ?? '';
+  const node = nodesOf(view).find(({ id }) => memberNumberIn(view, id) === ID)?.id ?? '';
   return change({ id: ID, node, change: { $case: 'address', value } }, options);
 }
 
 function promote(call: EtcdCall, view: View, id: string, options: MemberOptions): Promise<object> {
   const known = etcdMembersOf(view).find((each) => each.id === id);
-  const node = nodesOf(view).find((each) => memberIdIn(view, each.id) === id);
+  const node = nodesOf(view).find((each) => memberNumberIn(view, each.id) === id);
   // Unlike in etcd, a repetition succeeds: an installer that has missed the first answer would try until it gives up.
   if (known?.node && !known.learner && !node?.learner) return Promise.resolve({});
   if (!known?.learner && !node?.learner)
@@ -199,10 +198,10 @@ function promote(call: EtcdCall, view: View, id: string, options: MemberOptions)
 async function remove(view: View, target: string, options: MemberOptions): Promise<object> {
   if (etcdMembersOf(view).some(({ id, node }) => id === target && node === ''))
     return change({ id: target, node: '', change: { $case: 'withdraw', value: {} } }, options);
-  const listed = nodesOf(view).find(({ id }) => memberIdIn(view, id) === target);
-  const removed = removedIn(view).find(({ id, etcdId }) => (etcdId ?? memberIdOf(id)) === target);
+  const listed = nodesOf(view).find(({ id }) => memberNumberIn(view, id) === target);
+  const removed = removedIn(view).find(({ id, etcdId }) => (etcdId ?? numberOfName(id)) === target);
   const id = (listed ?? removed)?.id;
-  if (id !== undefined) await options.coordinators.removeMember({ id, expectedEpoch: 0 }, changeMs);
+  if (id) await options.coordinators.removeMember({ id, expectedEpoch: 0 }, changeMs);
   if (listed === undefined) throw etcdError('memberNotFound');
   return {};
 }

@@ -12,11 +12,6 @@ export class DialedStreams<Out, In> {
     this.#onMessage = onMessage;
   }
 
-  /** Those of the streams that have not closed. */
-  get addresses(): readonly string[] {
-    return [...this.#channels].flatMap(([address, { isClosed }]) => (isClosed ? [] : address));
-  }
-
   to(address: string): Channel<Out> {
     const open = this.#channels.get(address);
     if (open !== undefined && !open.isClosed) return open;

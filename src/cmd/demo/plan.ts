@@ -4,9 +4,9 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { toHex } from '../../base/bytes.js';
 import { systemRandom } from '../../base/random.js';
+import { recordLevelKnown } from '../../base/record-level.js';
 import { limitSettings } from '../../base/settings.js';
 import { freePorts } from '../../net/socket/free-ports.js';
-import { coordinatorsMax } from '../../server/bootstrap/intent.js';
 import type { FlagTable } from '../flags/command.js';
 import { optionsOf } from '../flags/command.js';
 import type { DemoFlags } from '../flags/role-flags.js';
@@ -108,19 +108,19 @@ export function isForClients({ role }: Pick<DemoProcess, 'role'>): boolean {
   return role === 'proxy' || role === 'server';
 }
 
-/** The members of a demo with more servers than coordinators. The others are spares. */
-const membersOfMany = 3;
+/** A demo of more servers than `membersMax` has `membersOfMany` members. The others are spares. */
+const [membersMax, membersOfMany] = [5, 3];
 
 /** The flags that name the cluster, for each server of a demo. A server that the cluster knows stays the spare or member that it is. */
 export async function groupFlags(
   servers: readonly { readonly id: string; readonly peer: string }[],
   dir: string,
 ): Promise<readonly (readonly string[])[]> {
-  const count = servers.length > coordinatorsMax ? membersOfMany : servers.length;
-  const votes = await Promise.all(
-    servers.map(({ id }) => directories.hasStore(join(dir, id, 'coordinator'))),
+  const count = servers.length > membersMax ? membersOfMany : servers.length;
+  const stores = await Promise.all(
+    servers.map(({ id }) => directories.ownerOf(join(dir, id, 'coordinator'))),
   );
-  const members = servers.filter((_, index) => index < count || votes[index]);
+  const members = servers.filter((_, index) => index < count || stores[index]?.founding);
   const list = ['--cluster', members.map(({ id, peer }) => `${id}=${peer}`).join()];
   return servers.map((server) => (members.includes(server) ? list : [...list, '--spare']));
 }
@@ -142,7 +142,12 @@ export async function foundCluster(servers: readonly DemoProcess[], dir: string)
   );
   // All pledge before one founds. So the servers can complete a founding that is interrupted here.
   for (const folder of folders)
-    await folder.storeFounding({ token: toHex(systemRandom.bytes(16)), pledge, voters });
+    await folder.storeFounding({
+      token: toHex(systemRandom.bytes(16)),
+      pledge,
+      voters,
+      records: recordLevelKnown,
+    });
   for (const folder of folders) await folder.joinAs(folder.id, pledge);
   for (const folder of folders) await folder.engine.close();
 }

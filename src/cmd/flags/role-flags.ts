@@ -151,7 +151,7 @@ export const telemetryFlags = {
 
 const ownFlags = {
   '--id <id>': {
-    help: 'Name this process. The id must be unique in the cluster.',
+    help: 'Name this process. The id must be unique in the cluster. A server that restarts with another id is renamed.',
     parse: processId,
     required: true,
   },

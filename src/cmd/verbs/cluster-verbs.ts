@@ -178,7 +178,7 @@ export const chain = group('chain', 'Change the chain: its length, order and min
 
 export const cluster = group('cluster', 'List and change separate coordinators.', [
   clientCommand('members', {
-    help: 'Print the coordinators and their log positions.',
+    help: 'Print the coordinators that vote or are about to, and their log positions.',
     examples: ['cluster members'],
     async run(client, _, flags) {
       const status = await ask(client, flags, (verbs) => verbs.status(flags.timeout));
@@ -198,7 +198,7 @@ export const cluster = group('cluster', 'List and change separate coordinators.'
     },
   }),
   clientCommand('remove', {
-    help: 'Remove a coordinator; its id is never used again.',
+    help: 'Remove a separate coordinator; its id is never used again. For a server, use `member remove`.',
     examples: ['cluster remove c4'],
     args: { '<id>': {} },
     flags: yesFlags,
@@ -215,7 +215,9 @@ export const cluster = group('cluster', 'List and change separate coordinators.'
     help: 'Hand the Raft leadership to another coordinator.',
     examples: ['cluster transfer c2'],
     args: {
-      '[id]': { help: 'This coordinator takes over. The default is the one with the longest log.' },
+      '[id]': {
+        help: 'This coordinator or server takes over. The default is the one with the longest log.',
+      },
     },
     async run(client, { id = '' }, flags) {
       const leader = await ask(client, flags, (verbs) =>

@@ -1,7 +1,7 @@
 import { isUnanswered, KeychainError } from '../../base/errors.js';
 import { exitCodes } from '../../base/exit-codes.js';
 import { say } from '../../base/terminal-text.js';
-import { removedIn } from '../../model/view.js';
+import { listedIn, removedIn } from '../../model/view.js';
 import { tcpProber } from '../../net/dial/probe.js';
 import type { ClusterVerbs } from '../../rpc/retry/cluster-verbs.js';
 import { command } from '../flags/command.js';
@@ -130,7 +130,7 @@ export async function removeAll(
         throw error;
       say('the outcome of a removal is unknown: asking who is left');
       const listed = await listLeft().catch(() => Promise.reject(error));
-      left = listed.filter((id) => ids.includes(id) || ids.includes(serverOf(id)));
+      left = listed.filter((id) => ids.includes(id));
     }
   }
 }
@@ -144,24 +144,11 @@ async function surplusServers(
   // A cluster without a leader can remove nobody, but it can still show that nobody has to leave.
   const view = await verbs.members(timeoutMs).catch(() => verbs.members(timeoutMs, true));
   const { coordinators } = await verbs.status(timeoutMs);
-  const nodes = [...view.others, ...view.members];
-  // An interrupted join or removal leaves a coordinator without a node.
-  const lone = coordinators.filter(({ address }) =>
-    nodes.every((node) => node.address !== address),
-  );
-  const surplus = [
-    ...nodes.filter(({ id }) => isSurplus(id, sizes)),
-    ...lone.filter(({ id }) => isSurplus(id, sizes) || isSurplus(serverOf(id), sizes)),
-  ];
+  const surplus = [...view.others, ...listedIn(view)].filter(({ id }) => isSurplus(id, sizes));
   const down = surplus.filter(({ address }) =>
     coordinators.some((each) => each.address === address && !each.answered),
   );
   return [...new Set([...down, ...surplus].map(({ id }) => id))];
-}
-
-/** The coordinator of db-2 may be called db-2-3. */
-function serverOf(coordinator: string): string {
-  return coordinator.replace(/-\d+$/, '');
 }
 
 function numbered(id: string): { readonly name: string; readonly number: number } {

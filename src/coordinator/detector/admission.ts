@@ -1,6 +1,6 @@
 import { commandLine, option } from '../../base/shell-command.js';
 import { promiseMs } from '../../base/timing.js';
-import { type Member, MemberState, ServerVote } from '../../gen/keychaindb/v1/coordinator.js';
+import { type Member, MemberState } from '../../gen/keychaindb/v1/coordinator.js';
 import {
   awaitsPromotion,
   isEligible,
@@ -29,13 +29,6 @@ const rules = {
   learner: ({ id, learner }, { view }) =>
     learner === true &&
     `a learner: it joins when its copy is current${awaitsPromotion(view, id) ? ', and `etcdctl member promote` has run' : ''}`,
-  // A server restarts its roles for a vote. In the chain that would pause the writes of a cluster of two.
-  'no-vote': (node, { view, beatOf }) =>
-    node.isNew === true &&
-    !node.spare &&
-    !isShort(view) &&
-    beatOf(node)?.vote === ServerVote.AWAITED &&
-    'its server takes a vote first',
   'older-program': (node, { state, view }) =>
     !readsRecords(state, node, view) &&
     `its program is older than records of the chain: start ${node.id} with the program of the other nodes`,

@@ -10,20 +10,23 @@ import type {
   View,
 } from '../../gen/keychaindb/v1/coordinator.js';
 import type { Decision } from '../../log/loop/loop.js';
+import type { OfKind } from '../../log/loop/subscribers.js';
 import { isServing, servingOf } from '../../model/view.js';
-import { strayVote } from '../../model/votes.js';
+import type { Change } from '../../raft/raft.js';
 import type { ProbeAnswer } from '../../rpc/streams/probe.js';
 import { highestIncarnation } from '../registry/registry-state.js';
 import { type Obstacle, obstaclesOf, waitingNodes } from './admission.js';
 import { detect, factsOf, isSteady } from './detector.js';
 import type { Facts } from './facts.js';
-import { noteServers } from './founders.js';
-import { handOverAgainMs, strayVoteMs } from './limits.js';
+import { dueFounders } from './founders.js';
+import { dueGroupChanges } from './group-changes.js';
+import { handOverAgainMs } from './limits.js';
 import { hasFailed, linksTo } from './links.js';
 import {
   doubtHolder,
   isGone,
   isOfOtherCluster,
+  isOfOtherDirectory,
   mayJoin,
   noticeFor,
   whyNameTaken,
@@ -76,7 +79,10 @@ export type CoordinatorInput =
   | { readonly type: 'MemberAdded'; readonly id: string }
   /** An operator has chosen the state of this node (R18). */
   | { readonly type: 'CopyChosen'; readonly id: string }
+  /** Also when this coordinator has caught up. */
   | { readonly type: 'GroupChanged' }
+  /** Raft has decided on the change of the group that this coordinator proposed. */
+  | { readonly type: 'GroupDecided'; readonly isDone: boolean }
   | { readonly type: 'LeadershipChanged' }
   | {
       readonly type: 'ProbeAnswered';
@@ -110,7 +116,7 @@ export type CoordinatorEffect =
   | { readonly type: 'probe'; readonly probed: Probed }
   /** Another coordinator should lead: the one with this id, or any. */
   | { readonly type: 'handOver'; readonly to?: string }
-  | { readonly type: 'removeVote'; readonly id: string }
+  | { readonly type: 'changeGroup'; readonly change: Change }
   | PrepareLevel;
 
 /** The heartbeat stream of a node. */
@@ -142,8 +148,9 @@ export interface CoordinatorState {
   /** At the last tick nothing was urgent (`isSteady`). */
   isSteady: boolean;
   handedOverAt: number;
-  /** A coordinator whose server is entitled to no vote, and since when the leader has seen that. */
-  stray: { readonly id: string; readonly since: number } | undefined;
+  isChangingGroup: boolean;
+  /** The changes of the group that were refused in a row. Each refusal gives the next change its turn. */
+  groupRefusals: number;
   /** By id: the first obstacle of each waiting node, when the leader looked last. */
   heldBack: ReadonlyMap<string, Obstacle['kind']>;
 }
@@ -164,7 +171,8 @@ export function startState(
     isAsleep: false,
     isSteady: false,
     handedOverAt: Number.NEGATIVE_INFINITY,
-    stray: undefined,
+    isChangingGroup: false,
+    groupRefusals: 0,
     heldBack: new Map(),
   };
 }
@@ -198,11 +206,7 @@ function decide(turn: Turn, input: CoordinatorInput): void {
   const { probes } = state.detector;
   switch (input.type) {
     case 'Ticked':
-      state.detector.pace.lateMs = input.lateMs;
-      state.detector.pace.awakeShare = input.awakeShare;
-      state.detector.answering = input.answering ?? [];
-      state.level.hearsOlderPeer = input.hearsOlderPeer === true;
-      tick(turn);
+      tick(turn, input);
       return;
     case 'Slept':
       state.isAsleep = true;
@@ -214,7 +218,7 @@ function decide(turn: Turn, input: CoordinatorInput): void {
       return;
     case 'StreamOpened':
       state.streams.set(input.stream, { beat: undefined, noticed: '', shownAt: turn.now });
-      if (state.view !== undefined) show(turn, input.stream);
+      show(turn, input.stream);
       return;
     case 'BeatReceived':
       hear(turn, input.stream, input.beat);
@@ -231,6 +235,7 @@ function decide(turn: Turn, input: CoordinatorInput): void {
     case 'ViewApplied':
       see(turn, input.view, input.evictions);
       look(turn);
+      followTable(turn);
       return;
     case 'MemberAdded':
       state.detector.slow.pardon(input.id);
@@ -240,6 +245,9 @@ function decide(turn: Turn, input: CoordinatorInput): void {
       return;
     case 'GroupChanged':
       for (const stream of state.streams.keys()) show(turn, stream);
+      return;
+    case 'GroupDecided':
+      groupDecided(turn, input.isDone);
       return;
     case 'LeadershipChanged':
       if (turn.known.isLeader && !state.isLeader) leads(state.detector, turn.now);
@@ -266,8 +274,16 @@ function decide(turn: Turn, input: CoordinatorInput): void {
   }
 }
 
-function tick(turn: Turn): void {
+function tick(turn: Turn, input: OfKind<CoordinatorInput, 'Ticked'>): void {
   const { state, known, now } = turn;
+  state.detector.pace.lateMs = input.lateMs;
+  state.detector.pace.awakeShare = input.awakeShare;
+  state.detector.answering = input.answering ?? [];
+  state.level.hearsOlderPeer = input.hearsOlderPeer === true;
+  // The coordinator of a replica gets no heartbeats, nor does one that the group lacks.
+  if (known.isInformed ? !known.addresses.includes(known.address ?? '') : !known.address)
+    state.detector.startedAt = now;
+  followTable(turn);
   const wasSteady = state.isSteady;
   state.isSteady = isSteady(known.registry.view, state.detector, state.timing, now);
   if (wasSteady && state.isSteady && !state.detector.slow.isDue(now)) return;
@@ -280,7 +296,8 @@ function tick(turn: Turn): void {
 function look(turn: Turn): void {
   const { state, known, now, effects } = turn;
   if (state.isProposing || state.isAsleep || !known.isLeader) return;
-  const { registry, coordinators } = known;
+  const { registry } = known;
+  const coordinators = known.group.members.filter(({ learner }) => !learner);
   const { detector, level, timing } = state;
   if (registry.clusterId.byteLength === 0) {
     state.isProposing = true;
@@ -298,24 +315,29 @@ function look(turn: Turn): void {
   const first = isNew ? raise() : undefined;
   if (first === undefined && isNew && level.isAsking) return;
   const facts = factsOf(registry, detector, timing, now);
-  const due = first ?? noteServers(known, facts) ?? detect(facts) ?? (isNew ? undefined : raise());
+  const due = first ?? dueFounders(known) ?? detect(facts) ?? (isNew ? undefined : raise());
   if (due !== undefined && 'type' in due) effects.push(due);
   const command =
     due === undefined || 'type' in due ? noteProgress(registry, detector.progress, now) : due;
   noteObstacles(turn, facts);
-  removeStrayVote(turn);
   propose(turn, command);
 }
 
-/** S4: the coordinator that was asked for a removal changes the group itself. If it has failed to, the leader does. */
-function removeStrayVote({ state, known, now, effects }: Turn): void {
-  const id = strayVote(known.registry.view, known.coordinators)?.id;
-  if (id === undefined || id !== state.stray?.id) {
-    state.stray = id === undefined ? undefined : { id, since: now };
-  } else if (now - state.stray.since >= strayVoteMs) {
-    state.stray = undefined;
-    effects.push({ type: 'removeVote', id });
-  }
+/** S7: the leader makes the group agree with the table, one change at a time. */
+function followTable({ state, known, effects }: Turn): void {
+  if (state.isChangingGroup || !known.isLeader) return;
+  const due = dueGroupChanges(known.registry.view, known.group, state.detector.answering);
+  const change = due[state.groupRefusals % due.length];
+  if (change === undefined) return;
+  state.isChangingGroup = true;
+  effects.push({ type: 'changeGroup', change });
+}
+
+function groupDecided(turn: Turn, isDone: boolean): void {
+  const { state } = turn;
+  state.isChangingGroup = false;
+  state.groupRefusals = isDone ? 0 : state.groupRefusals + 1;
+  if (isDone) followTable(turn);
 }
 
 function propose({ state, events, effects }: Turn, command: RegistryCommand | undefined): void {
@@ -364,8 +386,9 @@ function judgeSpeeds(turn: Turn): void {
 /** V1: a witness is behind the worst link of the cluster. As the leader it would evict a server that only it can't hear. */
 function leaveLead({ state, known, now, effects }: Turn): void {
   const serving = servingOf(known.registry.view).map(({ address }) => address);
-  const next = known.coordinators.find(
-    ({ address }) => serving.includes(address) && state.detector.answering.includes(address),
+  const next = known.group.members.find(
+    ({ address, learner }) =>
+      !learner && serving.includes(address) && state.detector.answering.includes(address),
   );
   if (next === undefined) return;
   state.handedOverAt = now;
@@ -440,6 +463,12 @@ function admit(turn: Turn, from: number, stream: NodeStream, beat: NodeHeartbeat
   const { detector } = state;
   const { registry } = known;
   const { view } = registry;
+  if (known.isInformed && isOfOtherDirectory(registry, beat)) {
+    // It may have been heard before the table was known, and would keep its name from the member.
+    if (detector.heard.get(beat.id)?.beat === stream.beat) detector.heard.delete(beat.id);
+    stream.beat = undefined;
+    return false;
+  }
   const registered = [...view.members, ...view.others].find(({ id }) => id === beat.id);
   const timing = (): Timing => patientTiming(view, detector, state.timing, now);
   const wrong = whyUnnamed(registry, beat);
@@ -450,7 +479,7 @@ function admit(turn: Turn, from: number, stream: NodeStream, beat: NodeHeartbeat
   stream.admittedIn = undefined;
   if (notice !== '' && registered === undefined && !mayJoin(known, beat)) return false;
   if (wrong !== '' || isOfOtherCluster(registry, beat)) return false;
-  if (isGone(registry, beat)) {
+  if (known.isInformed && isGone(registry, beat)) {
     push(turn, from, { newestIncarnation: highestIncarnation(registry, beat.id) });
     return false;
   }
@@ -489,8 +518,10 @@ function notifyChosen(turn: Turn, id: string): void {
   }
 }
 
+/** S8: a coordinator that replays its log would show the past as news. */
 function show(turn: Turn, stream: number): void {
   const { view, streams } = turn.state;
+  if (view === undefined || !turn.known.isInformed) return;
   const shown = streams.get(stream);
   if (shown !== undefined) shown.shownAt = turn.now;
   push(turn, stream, { view });
@@ -510,7 +541,6 @@ function push(
 ): void {
   const { view, notice = '', newestIncarnation = 0, chosen, eviction } = said;
   const clusterId = view?.clusterId ?? noBytes;
-  // None before this coordinator belongs to a cluster.
   const coordinators = clusterId.byteLength === 0 ? [] : known.addresses;
   const gone = newestIncarnation > 0;
   const push = { view, clusterId, notice, gone, newestIncarnation, coordinators, chosen, eviction };

@@ -5,14 +5,13 @@ import {
   MemberState,
   type NodeHeartbeat,
   type RegistryCommand,
-  ServerVote,
   type View,
 } from '../../gen/keychaindb/v1/coordinator.js';
+import { hasMemberIds } from '../../model/servers.js';
 import {
   awaitsPromotion,
   everyoneIn,
   fedOf,
-  isAnnounced,
   isKeptOut,
   isServing,
   isShort,
@@ -30,6 +29,7 @@ import { Facts } from './facts.js';
 import { awaitsHeartbeat, isOutlived } from './last-copy.js';
 import { dueDrain } from './leavers.js';
 import { settledMs } from './limits.js';
+import { isOfOtherDirectory } from './notices.js';
 import { reinstatement } from './reinstatement.js';
 import { type DetectorState, patientTiming } from './state.js';
 import { isFilling } from './stores.js';
@@ -83,12 +83,12 @@ export function isSteady(view: View, state: DetectorState, timing: Timing, now: 
   return true;
 }
 
-/** Registers a process of a higher incarnation. Adds a node that asks to join, unless it was removed. */
+/** Registers a process of a higher incarnation. Adds a separate node that asks to join, unless it was removed. */
 export function newProcess(facts: Facts): RegistryCommand | undefined {
   const { registry, view, state, timing, now } = facts;
   const all = everyoneIn(view);
   for (const { beat, at, since } of state.heard.values()) {
-    if (now - at >= timing.detectionMs) continue;
+    if (now - at >= timing.detectionMs || isOfOtherDirectory(registry, beat)) continue;
     const { id, incarnation, storeId, address, process, zone, nonce } = beat;
     const isKnown = all.some((m) => m.id === id);
     if (isKnown && incarnation > highestIncarnation(registry, id)) {
@@ -100,20 +100,18 @@ export function newProcess(facts: Facts): RegistryCommand | undefined {
       const value = { id, incarnation, storeId, address, keepsPlace, process, zone, nonce };
       return { command: { $case: 'register', value } };
     }
-    if (isKnown || !beat.join || whyFull(view) !== '') continue;
+    // A server of the previous release asks like a separate node.
+    const isFrozen = view.ofServers === true && !hasMemberIds(view);
+    if (isKnown || !beat.join || isFrozen || whyFull(view) !== '') continue;
     const isTaken = listedIn(view).some((m) => m.id === id || m.address === address);
     if (!isTaken && !isKeptOut(view, beat, removedMembers(registry))) return addition(view, beat);
   }
   return undefined;
 }
 
-/** S3. A full chain makes a replica of a server, unless that votes already, or `MemberAdd` has asked for a member. */
-function addition(view: View, beat: NodeHeartbeat): RegistryCommand {
-  const { id, address, vote } = beat;
-  const isExpected = vote === ServerVote.HELD || isAnnounced(view, address);
-  const spare = beat.spare === true || (isChainFull(view) && !isExpected);
-  const learner = vote === ServerVote.AWAITED || undefined;
-  const value = { id, address, spare, learner, expectedEpoch: view.epoch };
+/** A full chain makes a replica of a node. */
+function addition(view: View, { id, address, spare }: NodeHeartbeat): RegistryCommand {
+  const value = { id, address, spare: spare || isChainFull(view), expectedEpoch: view.epoch };
   return { command: { $case: 'addMember', value } };
 }
 

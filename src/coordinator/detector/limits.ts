@@ -27,8 +27,6 @@ export const blockedDetections = 5;
 export const vouchedDetections = 5;
 /** The same while other links fail, too. */
 export const doubtedDetections = 3;
-/** S4: milliseconds that the leader leaves to the coordinator that was asked for a removal. */
-export const strayVoteMs = 500;
 /** Milliseconds for which a view must have lasted before the leader sorts the chain by zone (V4). */
 export const settledMs = 30_000;
 

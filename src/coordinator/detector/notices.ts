@@ -6,6 +6,7 @@ import {
   MemberState,
   type NodeHeartbeat,
 } from '../../gen/keychaindb/v1/coordinator.js';
+import { serverNamed } from '../../model/servers.js';
 import { isKeptOut, isSameStart, isServing, kindOf } from '../../model/view.js';
 import { whyFull, wrongMember } from '../registry/member-name.js';
 import { removedMembers } from '../registry/membership.js';
@@ -16,6 +17,13 @@ import type { DetectorState, Known } from './state.js';
 
 export function isMember({ view }: RegistryState, id: string): boolean {
   return all(view).some((m) => m.id === id);
+}
+
+/** S6: does the heartbeat come from another directory than the table has for its name? Its server learns why from its `Hello`. */
+export function isOfOtherDirectory({ view }: RegistryState, beat: NodeHeartbeat): boolean {
+  const server = serverNamed(view, beat.id);
+  if (server !== undefined) return server.memberId !== (beat.memberId ?? '');
+  return beat.memberId !== undefined && !all(view).some((m) => m.id === beat.id);
 }
 
 /** Was this process registered, and has it lost its place for ever? It may not know, if it has missed the views. */

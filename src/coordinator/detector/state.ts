@@ -2,6 +2,7 @@ import { equalBytes } from '../../base/bytes.js';
 import { type Peak, peakOf } from '../../base/peak.js';
 import type { Timing } from '../../base/timing.js';
 import type { Founder, NodeHeartbeat, View } from '../../gen/keychaindb/v1/coordinator.js';
+import type { RaftGroup } from '../../gen/keychaindb/v1/log.js';
 import type { RegistryState } from '../registry/registry-state.js';
 import { Losses } from './losses.js';
 import { type HeardProgress, nothingHeard } from './older-copy.js';
@@ -16,11 +17,11 @@ export interface Known {
   readonly isLeader: boolean;
   /** The address of this coordinator. A node at the same address runs in the same process. */
   readonly address: string | undefined;
-  /** Does this coordinator know which entries are committed? */
+  /** S8: this coordinator has caught up with a leader since its start. */
   readonly isInformed: boolean;
   /** The newest group of coordinators, committed or not. */
-  readonly coordinators: readonly { readonly id: string; readonly address: string }[];
-  /** Addresses of the committed group. */
+  readonly group: RaftGroup;
+  /** host:port of the coordinators to which nodes send their heartbeats. */
   readonly addresses: readonly string[];
   /** The servers that have founded the cluster, or that the flags of a restored server name. */
   readonly founders: readonly Founder[];
@@ -45,8 +46,8 @@ export interface DetectorState {
   readonly heard: Map<string, Heard>;
   /** Answers of kernels about members that no longer have a heartbeat stream. */
   readonly probes: Probes;
-  /** When this coordinator began to listen. */
-  readonly startedAt: number;
+  /** When the nodes began to send their heartbeats here. */
+  startedAt: number;
   readonly pace: Pace;
   /** When this coordinator became leader. */
   leaderSince: number;

@@ -1,5 +1,6 @@
 import { assert } from '../../base/assert.js';
 import { type Member, MemberState, type View } from '../../gen/keychaindb/v1/coordinator.js';
+import { nameOf, retiredIn, serverNamed, serversOf } from '../../model/servers.js';
 import {
   everyoneIn,
   isFed,
@@ -38,6 +39,12 @@ export function assertView(before: View, after: View): void {
     !removedIn(after).some(({ id }) => listedIn(after).some((m) => m.id === id)),
     'a removed id is no member',
   );
+  const names = new Set(listedIn(after).map(({ id }) => id));
+  const retired = new Set(retiredIn(after).map(({ memberId }) => memberId));
+  for (const { name, memberId } of serversOf(after)) {
+    check(names.delete(name), 'each server of the table is listed, once');
+    check(memberId === '' || !retired.has(memberId), 'a retired member id never returns');
+  }
   if (epoch === before.epoch) return;
   check(epoch === before.epoch + 1, 'one change, one epoch');
   check(before.members.length === 0 || members.length > 0, 'a chain never loses its last member');
@@ -48,7 +55,9 @@ export function assertView(before: View, after: View): void {
   );
   assertOrder(before, after);
   for (const member of serving) {
-    const was = before.members.find((m) => isSame(m, member));
+    const { memberId } = serverNamed(after, member.id) ?? {};
+    const id = (memberId && nameOf(before, memberId)) || member.id;
+    const was = before.members.find((m) => isSame(m, { ...member, id }));
     const promoted = was?.state === MemberState.JOINING;
     const stayed = isServing(was);
     const reinstated = was === undefined && after.members.length === 1;

@@ -16,6 +16,7 @@ import {
 } from '../../gen/keychaindb/v1/coordinator.js';
 import { rulesOf } from '../../migrate/registry-rules.js';
 import { formerlyRemoved } from '../../migrate/removed-members.js';
+import { hasAllVoters, hasMemberIds, serverNamed } from '../../model/servers.js';
 import {
   etcdMembersOf,
   everyoneIn,
@@ -42,11 +43,9 @@ import {
 import { changedEtcdMembers } from './etcd-members.js';
 import { targetCopies } from './min-copies.js';
 import type { RegistryState } from './registry-state.js';
+import { keptOutMax, withFounders, withoutServer, withServer } from './server-table.js';
 
 /* The commands that decide who belongs to the cluster (S1 to S5). Each change of members is one of them. */
-
-/** Removed ids that stay out. Every view carries them; an older one can join like a new one. */
-export const keptOutMax = 256;
 
 /** S5, at any record level. */
 export function removedMembers({
@@ -60,7 +59,7 @@ export function keptOut(removed: readonly RemovedMember[]): Pick<View, 'removed'
   return { removed: removed.length === 0 ? undefined : { members: removed.slice(-keptOutMax) } };
 }
 
-function withoutRemoval(view: View, id: string): Pick<View, 'removed'> | undefined {
+export function withoutRemoval(view: View, id: string): Pick<View, 'removed'> | undefined {
   return view.removed && keptOut(removedIn(view).filter((each) => each.id !== id));
 }
 
@@ -70,7 +69,8 @@ export function createCluster(state: RegistryState, command: CreateCluster): Reg
   const view = { ...state.view, clusterId, chainId, records, ...(strictFlags && { strictFlags }) };
   if (founders.length === 0) return accepted({ type: 'ClusterCreated', view });
   const others = founders.map(({ id, address }) => unseenMember(id, address, false));
-  return accepted({ type: 'ClusterCreated', view: { ...view, ofServers: true, others } });
+  const founded = { ...withFounders(view, founders), ofServers: true, others };
+  return accepted({ type: 'ClusterCreated', view: founded });
 }
 
 /** C1: a restored chain has no clients yet, so it gets its minimum at once, as a new one does. */
@@ -83,13 +83,19 @@ export function addFounders(state: RegistryState, { founders }: AddFounders): Re
   const counted = view.others.map(({ isNew: _, ...member }) => member);
   const change = { ofServers: true, others: [...counted, ...added] };
   const minCopies = targetCopies({ ...view, ...change });
-  return changed({ ...state, view: { ...view, minCopies } }, change);
+  // The restored directory turns out to be a server's only now. Unlisted, it gets a number of this cluster in etcd's API.
+  const { servers } = withFounders({ ...view, members: [] }, [...view.members, ...added]);
+  return changed({ ...state, view: { ...view, minCopies, ...(servers && { servers }) } }, change);
 }
 
 export function addMember(state: RegistryState, command: AddMemberRequest): RegistryDecision {
-  const { id, address, spare, expectedEpoch } = command;
+  const { id, address, expectedEpoch } = command;
   const { view } = state;
   const known = everyoneIn(view).find((m) => m.id === id);
+  const hasTable = view.ofServers === true && hasMemberIds(view);
+  const hasNoVote =
+    hasTable && hasAllVoters(view) && (known === undefined || kindOf(known) === 'replica');
+  const spare = command.spare || hasNoVote;
   if (known !== undefined && known.address !== address) {
     return refused('MEMBER_EXISTS', `${id} is a member of the chain already, at ${known.address}`);
   }
@@ -116,7 +122,9 @@ export function addMember(state: RegistryState, command: AddMemberRequest): Regi
     ...(marksNewMembers && isLate && { isNew: true }),
     ...(hasLearners && isLate && command.learner && !spare && { spare: true, learner: true }),
   };
-  return changed(state, { others: [...view.others, added], ...withoutRemoval(view, id) });
+  const { servers } = hasTable && !serverNamed(view, id) ? withServer(view, id, '') : view;
+  const others = [...view.others, added];
+  return changed(state, { others, ...withoutRemoval(view, id), ...(servers && { servers }) });
 }
 
 function unseenMember(id: string, address: string, spare: boolean): Member {
@@ -169,7 +177,7 @@ export function promoted(member: Member): Member {
   return learner ? { ...rest, spare: false } : member;
 }
 
-/** S4. A founder that has never run may have a vote, and no node. */
+/** S4. Below record level 6 a founder that has never run may have a vote, and no node. */
 export function removeMember(state: RegistryState, command: RemoveMemberRequest): RegistryDecision {
   const { id, expectedEpoch, coordinator } = command;
   const { view } = state;
@@ -182,9 +190,16 @@ export function removeMember(state: RegistryState, command: RemoveMemberRequest)
       return refused('MEMBER_NOT_FOUND', `${id} is not a member of the chain`);
   }
   if (isStale(state, expectedEpoch)) return stale(state, expectedEpoch);
-  const etcdId = etcdMembersOf(view).find(({ node }) => node === id)?.id;
+  const server = serverNamed(view, id);
+  const etcdId = etcdMembersOf(view).find(({ node }) => node === id)?.id ?? server?.etcdId;
   const gone = { id, address: listed?.address ?? '', coordinator, etcdId };
-  const noted = listsRemoved ? keptOut([...removedIn(view), gone]) : undefined;
+  const memberId = server?.memberId || (coordinator ?? '');
+  const retired = { name: id, memberId, address: gone.address };
+  const { servers } = view.ofServers === true ? withoutServer(view, retired) : view;
+  const noted = listsRemoved && {
+    ...keptOut([...removedIn(view), gone]),
+    ...(servers && { servers }),
+  };
   if (id === view.witness?.id) return changed(state, { witness: undefined, ...noted });
   const stays = (m: Member): boolean => m.id !== id;
   const [members, others] = [view.members.filter(stays), view.others.filter(stays)];
@@ -205,7 +220,15 @@ export function changeEtcdMember(
 ): RegistryDecision {
   const members = changedEtcdMembers(state.view, command);
   if ('reason' in members) return refused(members.reason, members.message);
-  return members === etcdMembersOf(state.view)
-    ? isSo
-    : changed(state, { etcdMembers: { members } });
+  const before = etcdMembersOf(state.view);
+  if (members === before) return isSo;
+  // S5: the server of a withdrawn member may still start, with the flags that it was given.
+  const withdrawn = before.flatMap(({ id, address }) =>
+    command.change?.$case === 'withdraw' && id === command.id
+      ? { id: '', address, etcdId: id }
+      : [],
+  );
+  const staysOut = hasMemberIds(state.view) && withdrawn.length > 0;
+  const removed = staysOut && keptOut([...removedIn(state.view), ...withdrawn]);
+  return changed(state, { etcdMembers: { members }, ...removed });
 }

@@ -29,6 +29,7 @@ import {
   nodesOf,
   servingOf,
 } from '../../model/view.js';
+import { admitServer } from './admit-server.js';
 import {
   accepted,
   changed,
@@ -72,6 +73,8 @@ export function decide(state: RegistryState, { command }: RegistryCommand): Regi
       return addMember(state, command.value);
     case 'removeMember':
       return removeMember(state, command.value);
+    case 'admitServer':
+      return admitServer(state, command.value);
     case 'readmitMember':
       return readmitMember(state, command.value);
     case 'promoteLearner':

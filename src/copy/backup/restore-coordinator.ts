@@ -8,6 +8,7 @@ import { rememberSeen } from '../../chain/store/node-store.js';
 import { foundLoneGroup, registryOf, rethrow } from '../../coordinator/lone-group.js';
 import { checkMember } from '../../coordinator/registry/member-name.js';
 import { decodeRegistry, encodeRegistry } from '../../coordinator/registry/registry-state.js';
+import { withoutMemberIds } from '../../coordinator/registry/server-table.js';
 import { storedRegistry } from '../../coordinator/registry-machine.js';
 import type { SnapshotClusterResponse } from '../../gen/keychaindb/v1/coordinator.js';
 import { readIdentity, refuseNewer } from '../../log/directory/data-folder.js';
@@ -16,6 +17,7 @@ import { getChecked } from '../../log/engine/record.js';
 import { RocksEngine } from '../../log/engine/rocks-engine.js';
 import { origin } from '../../log/event-log.js';
 import { openLog } from '../../log/open-log.js';
+import { serversOf } from '../../model/servers.js';
 import { readDurable } from '../../raft/durable-record.js';
 import { currentGroup, snapshotId } from '../../raft/state.js';
 import { readClusterSnapshot } from './cluster-snapshot.js';
@@ -54,21 +56,22 @@ export async function restoreCluster(flags: RestoreFlags): Promise<string> {
   if (snapshot === undefined || clusterId.byteLength === 0) {
     throw new KeychainError('BAD_REQUEST', `${from} knows of no cluster`);
   }
-  const old = group.members.map((m) => m.id);
+  const { view } = registry;
+  const ofServers = serversOf(view).flatMap(({ memberId }) => memberId || []);
+  const old = [...new Set([...group.members.map((m) => m.id), ...ofServers])];
   if (old.includes(id) || group.removed.includes(id)) {
     throw new KeychainError(
       'MEMBER_REMOVED',
       `${id} was a coordinator before: choose another --id`,
     );
   }
-  const { view } = registry;
   const epoch = view.epoch + epochsAhead;
   // C4: a chain that was new then may have taken writes since.
   const eligible = view.eligible && { ...view.eligible, isNewChain: false };
   const { generation, index } = snapshotId(snapshot);
   const lone = {
     ...{ id, address: listen, time: snapshot.time, at: { generation, index } },
-    registry: { ...registry, clusterId, view: { ...view, epoch, eligible } },
+    registry: { ...registry, clusterId, view: { ...withoutMemberIds(view), epoch, eligible } },
     removed: [...group.removed, ...old],
     term: generation + termsAhead,
   };

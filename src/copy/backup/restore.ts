@@ -90,13 +90,8 @@ export function restoredView(
     spare: false,
     note: '',
   };
-  return {
-    ...emptyRegistry.view,
-    ...origin,
-    epoch: 2,
-    records: recordLevelKnown,
-    members: [{ ...member, ...serving }],
-  };
+  const members = [{ ...member, ...serving }];
+  return { ...emptyRegistry.view, ...origin, epoch: 2, records: recordLevelKnown, members };
 }
 
 /**

@@ -10,7 +10,7 @@ import { getChecked, missingRecord, putSealed } from '../engine/record.js';
 import type { QuarantinedCopy, QuarantineRecord } from './set-aside.js';
 
 /** The newest format that this program knows; an older program refuses a newer folder. */
-export const formatVersion = 7;
+export const formatVersion = 8;
 /** The format of a new folder. It is raised before the store gets records that older programs would take for damage. */
 const formatAtFirst = 1;
 /** The format of a store with a base, in which the log may begin later than at entry 1. */
@@ -73,6 +73,11 @@ export interface Notes {
   readonly replacedAt?: number;
   /** This coordinator has found that its store is an older copy. It must never vote with it again. */
   readonly isRolledBack?: boolean;
+  /** With `isRolledBack`: it has taken itself for the only voter, until a later voter at this host:port has called. */
+  readonly outgrownBy?: string | undefined;
+  /** The member id of this server until it was retired (S6), and whether the cluster keeps the server out since (S5). */
+  readonly formerId?: string;
+  readonly isRemoved?: boolean;
   /** Members of some cluster that have called this empty server, and that its list lacks (R35). */
   readonly callers?: readonly Caller[];
 }
@@ -203,6 +208,11 @@ export class DataFolder {
     return this.#write({ id, clusterId });
   }
 
+  /** Gives the node another name. */
+  rename(id: string): Promise<void> {
+    return this.#write({ id });
+  }
+
   get notes(): Notes {
     return this.#identity.notes ?? {};
   }
@@ -254,6 +264,10 @@ export class DataFolder {
   /** @param contact of the cluster that the store belongs to now; absent: it stays in its cluster */
   endSuccession(contact?: Contact): Promise<void> {
     return this.#write({ succession: undefined, ...(contact && { contact, clusterId: '' }) });
+  }
+
+  get format(): number {
+    return this.#identity.format;
   }
 
   /** Raises the format for all that is written from now on: the new format is on the disk with, or before, all later writes. */

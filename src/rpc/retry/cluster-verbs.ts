@@ -40,6 +40,8 @@ const reads: ReadonlySet<unknown> = new Set([
   service.clusterStatus,
   service.chainStatus,
   service.snapshotCluster,
+  // A server repeats it until it succeeds, so it needs the last refusal more than a doubt.
+  service.hello,
 ]);
 
 /** The verbs about membership, sent to several addresses in turn until one answers. All reject with KeychainError. */
@@ -115,6 +117,7 @@ class Coordinators {
     const deadline = clock.monotonic() + timeoutMs;
     const isChange = !reads.has(method);
     let isUnknown = false;
+    let answeredAt = -Infinity;
     let last = new KeychainError('NO_LEADER', 'no coordinator is known');
     for (let attempt = 1; ; attempt += 1) {
       if (this.isClosed || signal?.aborted) throw isUnknown ? unknown(last) : closedError();
@@ -132,11 +135,14 @@ class Coordinators {
         const isCertain = isLost ? !error.wasSent : meanings[error.reason].applied !== 'unknown';
         // The deadline has cut this attempt short, so the answer before it says more.
         if (isLost && !isChange && attempt > 1 && remaining < attemptMsMin && error.wasSent) break;
-        last = isLost
+        const failure = isLost
           ? new KeychainError('NO_LEADER', `${address} did not answer`, {}, error)
           : error;
+        // A refusal says more than a silence in the same round.
+        if (!isLost) answeredAt = attempt;
+        if (!isLost || attempt - answeredAt >= this.addresses.length) last = failure;
         // The caller has named the epoch, so another attempt would be refused too.
-        const isFinal = !meanings[last.reason].retry || last.reason === 'STALE_EPOCH';
+        const isFinal = !meanings[failure.reason].retry || failure.reason === 'STALE_EPOCH';
         if (isCertain && isFinal) throw isUnknown ? unknown(last) : last;
         if (!isCertain && isChange) isUnknown = true;
       }

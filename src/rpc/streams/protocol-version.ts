@@ -38,22 +38,28 @@ export function isTooOld(version: string): boolean {
   return major === previous.major && minor < previous.minor;
 }
 
-/** Why nothing is exchanged with `peer`; undefined if both can work together. */
+/**
+ * Why nothing is exchanged with `peer`; undefined if both can work together.
+ * @param isUpgraded the coordinators' log may have records that the previous release would misread
+ */
 export function whyRefused(
   own: { readonly process: string; readonly version: ProtocolVersion },
   peer: Speaker,
+  isUpgraded = false,
 ): KeychainError | undefined {
   const { version } = peer;
   if (version === undefined) return undefined;
-  const { major } = versionIn(version);
-  if (major === own.version.major && !isTooOld(version)) return undefined;
+  const { major, minor } = versionIn(version);
+  const mayVote = /^(server|coordinator) /.test(peer.process);
+  const isLeftBehind = isUpgraded && mayVote && minor === previous.minor;
+  if (major === own.version.major && !isTooOld(version) && !isLeftBehind) return undefined;
   const ownVersion = versionText(own.version);
   const isPeerOlder = major <= own.version.major;
   const [older, newer] = isPeerOlder ? [peer.process, own.process] : [own.process, peer.process];
   const what = `${peer.process} speaks protocol ${version}, ${own.process} speaks ${ownVersion}: they exchange nothing`;
   const remedy = isTooOld(version)
     ? `a rolling upgrade starts from release ${previous.release}: install that on ${older} and all others first, or stop all of them and upgrade them together`
-    : `upgrade ${older}, or start ${newer} with the program that it had before`;
+    : `upgrade ${older}${isLeftBehind ? '' : `, or start ${newer} with the program that it had before`}`;
   return new KeychainError('VERSION_UNKNOWN', `${what}; ${remedy}`, {
     process: own.process,
     version: ownVersion,

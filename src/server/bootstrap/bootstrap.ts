@@ -2,35 +2,39 @@ import { assert } from '../../base/assert.js';
 import { toHex } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import { commandLine } from '../../base/shell-command.js';
-import type { View } from '../../gen/keychaindb/v1/coordinator.js';
+import type { HelloRequest } from '../../gen/keychaindb/v1/coordinator.js';
 import { Succession } from '../../gen/keychaindb/v1/recovery.js';
 import type { DataFolder } from '../../log/directory/data-folder.js';
-import { everyoneIn, isKeptOut } from '../../model/view.js';
-import { serverOf } from '../../model/votes.js';
+import { nameOf, newMemberId } from '../../model/servers.js';
+import { everyoneIn, listedIn } from '../../model/view.js';
 import type { RaftOptions } from '../../raft/runtime.js';
 import type { FreshCoordinator } from '../admission.js';
 import { verbsOf } from '../host.js';
 import type { Inspection, LifeInput } from '../life.js';
-import { adoptStored, retiredVoters, type StoredCluster } from '../stored-cluster.js';
+import { adoptStored, retiredVoters } from '../stored-cluster.js';
 import { askForPeer, findingOfUnopened, isUnreadable } from '../stores/findings.js';
 import { haltAdvice } from '../stores/keeper.js';
 import type { VoteStore } from '../stores/vote-store.js';
-import { type Admitted, EmptyServer } from './empty-server.js';
-import { inOrder } from './founding.js';
+import { EmptyServer } from './empty-server.js';
+import { helloOf } from './hello.js';
 import {
   closeVote,
   type Found,
   type FoundVote,
-  hasStore,
   inspect,
   inspectVote,
   openFolder,
   openVote,
   type Starting,
 } from './inspect.js';
-import { coordinatorsMax } from './intent.js';
 import { announceLoss, giveUpVote, type LostVote, replaceVote } from './lost-vote.js';
-import { finishMove, ledgerAtRest, moveWitness, successorOf } from './recovery-stores.js';
+import {
+  emptyOutgrownNode,
+  finishMove,
+  ledgerAtRest,
+  moveWitness,
+  successorOf,
+} from './recovery-stores.js';
 import { RemovedServer } from './removed-server.js';
 import { RestoredServer } from './restored-server.js';
 
@@ -41,21 +45,21 @@ export interface CoordinatorPlan
   readonly rolledBack?: RaftOptions['rolledBack'];
   /** The id of the node in the same process; undefined: there is none. */
   readonly node?: string | undefined;
-  /** Set for a server. R35 has then made sure that the id is unused, and the server deals with a removal. */
-  readonly listed?: RaftOptions['listed'];
+  /** This process found the directory empty, so it is no older copy (S10). */
+  readonly isNew?: boolean;
 }
 
 /** The part that a process takes in its cluster. */
-interface Membership {
+interface Part {
   /** Undefined: it runs none. */
   readonly coordinator?: CoordinatorPlan;
-  /** host:port. */
+  /** host:port from the flags and the data directory. */
   readonly coordinators: readonly string[];
-  /** A spare runs no coordinator, so its death never costs the majority. */
-  readonly isSpare?: boolean;
+  /** Set for a server. */
+  readonly hello?: HelloRequest;
 }
 
-export interface Plan extends Membership, Pick<Found, 'node' | 'nodeDamage' | 'stored'> {}
+export interface Plan extends Part, Pick<Found, 'node' | 'nodeDamage' | 'stored'> {}
 
 /**
  * The jobs of life.ts before the roles open. They bring the data directory into a state from which the roles can start, and hold its
@@ -69,9 +73,6 @@ export class Bootstrap {
   #lost: LostVote | undefined;
   #empty: EmptyServer | undefined;
   #removed: RemovedServer | undefined;
-  /** Set when an empty server has got its place. */
-  #admitted: Admitted | undefined;
-  #returnedIn = 0;
 
   constructor(own: Starting) {
     this.#own = own;
@@ -88,9 +89,11 @@ export class Bootstrap {
     await this.#inspected?.node?.engine.close();
     [this.#restored, this.#lost, this.#empty] = [undefined, undefined, undefined];
     this.#inspected = await inspect(own);
+    if (await emptyOutgrownNode(own, this.#inspected)) return this.inspect();
     const { node, stored, vote, restoredFrom } = this.#inspected;
     if (own.config.peers?.isDefault)
       own.address = stored?.address ?? node?.notes.address ?? own.address;
+    await takeNewName(own, this.#inspected);
     const { peers, keys } = own.host.handshake;
     peers.list(own.servers, own.named, { id: own.id, address: own.address });
     for (const key of [node?.key, 'folder' in vote ? vote.folder.key : undefined])
@@ -107,51 +110,27 @@ export class Bootstrap {
     const isRestored = this.#restored !== undefined;
     if (successor === undefined && !isRestored) this.#stayInCluster();
     const isVoteDamaged = vote.state === 'damaged';
-    const isRemoved = own.isServer && vote.state !== 'member' && this.isKeptOut(stored?.view);
+    const isRemoved = 'folder' in vote && vote.folder.notes.isRemoved === true;
     const isEmpty = this.#isEmpty;
     return { type: 'Inspected', successor, isRestored, isVoteDamaged, isRemoved, isEmpty };
   }
 
-  /** S5: does this view keep the server out, and has no later one let it return? */
-  isKeptOut(view: View | undefined): boolean {
-    const own = { id: this.#found.node?.id ?? this.#own.id, address: this.#own.address };
-    return view !== undefined && view.epoch > this.#returnedIn && isKeptOut(view, own);
-  }
-
-  /** @param latest what the roles knew when they closed */
-  async awaitReturn(latest: StoredCluster | undefined): Promise<LifeInput> {
-    const { node, vote, stored } = this.#found;
-    const known = latest ?? stored;
-    assert(known !== undefined, 'a removed server knows its cluster');
-    const own = { ...this.#own, id: node?.id ?? this.#own.id };
-    if (this.#removed === undefined) await this.#deleteKey(latest !== undefined);
-    this.#removed ??= new RemovedServer(own, known, othersKnown(own, known));
-    if (!(await this.#removed.mayReturn())) return { type: 'Blocked' };
-    this.#returnedIn = this.#removed.returnedIn;
-    await this.closeProbes();
-    if (latest === undefined) await closeVote(vote);
-    return { type: 'Admitted' };
-  }
-
-  /** K3: the key never changes, and whoever gets the disk of a removed server must not get it. @param isClosed the roles have run */
-  async #deleteKey(isClosed: boolean): Promise<void> {
-    const [own, { node, vote }] = [this.#own, this.#found];
-    if (own.host.handshake.keys?.own === undefined) return;
-    if (!isClosed) {
-      await node?.eraseKey();
-      if ('folder' in vote) await vote.folder.eraseKey();
-      return;
-    }
-    for (const kind of ['node', 'coordinator'] as const) {
-      if (!(await hasStore(kind, own))) continue;
-      const folder = await openFolder(kind, own);
-      await folder.eraseKey().finally(() => folder.engine.close());
-    }
-  }
-
-  async closeProbes(): Promise<void> {
-    await this.#removed?.close();
+  /** S5. A recovery may also have made another cluster, which must be asked. */
+  async awaitReturn(): Promise<LifeInput> {
+    const [own, found] = [this.#own, this.#found];
+    const { node, vote, stored } = found;
+    assert('folder' in vote, 'a removed server has a member id');
+    // K3: the key never changes, and whoever gets the disk of a removed server must not get it.
+    for (const folder of [node, vote.folder]) await folder?.eraseKey();
+    this.#removed ??= new RemovedServer(own, helloWith(own, found, vote), othersKnown(own, found));
+    const mayReturn =
+      (await this.#removed.mayReturn()) ?? (stored && (await successorOf(own, stored, undefined)));
+    if (!mayReturn) return { type: 'Blocked' };
+    await this.#removed.close();
     this.#removed = undefined;
+    await vote.folder.storeNotes({ isRemoved: false });
+    await closeVote(vote);
+    return { type: 'Admitted' };
   }
 
   /** R34: no role may dial before the process knows its cluster. */
@@ -198,7 +177,7 @@ export class Bootstrap {
   async #loseVote(): Promise<LostVote> {
     const { vote, stored } = this.#found;
     assert(vote.state === 'damaged', 'only a damaged vote is replaced');
-    const others = othersKnown(this.#own, stored);
+    const others = othersKnown(this.#own, this.#found);
     const lost = { others, retired: retiredVoters(stored), why: vote.error.message };
     if (isUnreadable(vote.error)) await requireSource(this.#own, others, vote.error);
     announceLoss(this.#own, lost);
@@ -223,21 +202,20 @@ export class Bootstrap {
     }
     const outcome = await this.#empty.attempt();
     if (outcome === 'restored') return { type: 'BackupRestored' };
-    if (typeof outcome !== 'object') return { type: 'Blocked', isLasting: outcome === 'objection' };
-    this.#admitted = outcome;
+    if (outcome !== 'admitted') return { type: 'Blocked', isLasting: outcome === 'objection' };
     await this.#inspectVote();
     return { type: 'Admitted' };
   }
 
   async plan(): Promise<Plan> {
     const { node, nodeDamage, stored } = this.#found;
-    return { ...(await this.#membership()), node, nodeDamage, stored };
+    return { ...(await this.#part()), node, nodeDamage, stored };
   }
 
-  async #membership(): Promise<Membership> {
+  async #part(): Promise<Part> {
     const [own, found] = [this.#own, this.#found];
     if (own.config.coordinator === undefined) return { coordinators: own.named };
-    if (own.isServer) return serverMembership(own, found, this.#admitted);
+    if (own.isServer) return serverPart(own, found, this.#empty !== undefined);
     return separateCoordinator(own, found.vote);
   }
 }
@@ -271,49 +249,42 @@ async function requireSource(
   throw new KeychainError(reason, `${message}. ${advice}`, metadata);
 }
 
-/** R35: a server that knows its cluster starts without asking anybody. */
-export async function serverMembership(
-  own: Starting,
-  { vote, stored }: Found,
-  admitted: Admitted | undefined,
-): Promise<Membership> {
-  const coordinators = addressesToAsk(own, admitted?.coordinators ?? storedAddresses(stored));
-  if (vote.state === 'member')
-    return { coordinator: listedPlan(own, vote), coordinators: [own.address, ...coordinators] };
-  await closeVote(vote);
-  // The unused store of a witness may hold its way to a successor.
-  const hasContact = 'folder' in vote && vote.folder.contact !== undefined;
-  if (!hasContact) await own.keeper.dropUnusedVote(own.dirs.coordinator);
-  return { coordinators, isSpare: (admitted ?? stored)?.isSpare ?? false };
+/** S6: a directory takes the name in its flags, once its view has its member id. It keeps its name while another member has the new one. */
+async function takeNewName({ id, host }: Starting, { node, stored, vote }: Found): Promise<void> {
+  if (node === undefined || node.id === id || vote.state !== 'member') return;
+  const listed = nameOf(stored?.view, vote.folder.id);
+  if (listed === undefined || stored?.view === undefined) return;
+  if (listed === id || listedIn(stored.view).every((m) => m.id !== id)) await node.rename(id);
+  else host.telemetry.log.warn(`another member has the name ${id}, so this one stays ${node.id}`);
 }
 
-function listedPlan({ id, address, dirs, servers }: Starting, store: VoteStore): CoordinatorPlan {
-  const { pledge, voters } = store.folder.founding ?? {};
+/** R35: a server that knows its cluster starts without asking anybody. If it has no member id, it draws one. */
+async function serverPart(own: Starting, found: Found, isNew: boolean): Promise<Part> {
+  const { id, address, dirs, host } = own;
+  const { vote } = found;
+  const store = 'folder' in vote ? vote : await openVote(own);
+  const { folder } = store;
+  if (vote.state !== 'member')
+    await folder.joinAs(newMemberId(id, host.random.bytes(8)), host.handshake.cluster.hex);
+  const { pledge, voters = [] } = folder.founding ?? {};
+  const isFounder = pledge === toHex(folder.clusterId) && voters.some(([v]) => v === folder.id);
+  const founders = new Map(isFounder ? voters : []);
+  const remedy = `Remove ${dirs.coordinator}, and start ${id} again`;
   return {
-    address,
-    store,
-    founders: new Map(pledge === toHex(store.folder.clusterId) ? voters : []),
-    remedy: `Remove ${dirs.coordinator}, and start ${id} again`,
-    listed: (coordinator) => {
-      const listed = servers.get(serverOf(coordinator, servers) ?? '');
-      return listed === undefined ? [...servers.values()] : [listed];
-    },
+    coordinator: { address, store, founders, remedy, isNew },
+    coordinators: othersKnown(own, found),
+    hello: helloWith(own, found, store),
   };
 }
 
-/** One coordinator names the others. Of a long list all are asked only if the known addresses may be outdated. */
-function addressesToAsk(
-  { address, servers }: Starting,
-  known: readonly string[],
-): readonly string[] {
-  const listed = inOrder(servers).map(([, at]) => at);
-  const isCurrent = known.length > 0 && known.every((at) => listed.includes(at));
-  const all = new Set([...(isCurrent ? listed.slice(0, coordinatorsMax) : listed), ...known]);
-  return [...all].filter((at) => at !== address);
+function helloWith(own: Starting, { node, stored }: Found, { folder }: VoteStore): HelloRequest {
+  const { formerId = '' } = folder.notes;
+  const hasData = stored?.view !== undefined || formerId !== '';
+  return helloOf(own, { memberId: folder.id, name: node?.id ?? own.id, hasData, formerId });
 }
 
 /** A separate coordinator joins when it runs (coordinator.ts). After damage it may have another id than in its flags. */
-async function separateCoordinator(own: Starting, vote: FoundVote): Promise<Membership> {
+async function separateCoordinator(own: Starting, vote: FoundVote): Promise<Part> {
   const { id, address, founders, named: coordinators } = own;
   if (founders !== undefined && !founders.has(id))
     throw new KeychainError('BAD_REQUEST', `--initial-cluster does not name ${id} (--id)`);
@@ -326,12 +297,10 @@ async function separateCoordinator(own: Starting, vote: FoundVote): Promise<Memb
   return { coordinator: { address, store, remedy, ...origin }, coordinators };
 }
 
-/** host:port of the other processes that the flags name, or that the node has stored. */
-function othersKnown({ named, address }: Starting, stored?: StoredCluster): readonly string[] {
-  return [...new Set([...named, ...storedAddresses(stored)])].filter((each) => each !== address);
-}
-
-function storedAddresses(stored: StoredCluster | undefined): readonly string[] {
-  if (stored === undefined) return [];
-  return stored.coordinators.length > 0 ? stored.coordinators : stored.members;
+/** host:port of the other processes that the flags name, or that the stores have. */
+function othersKnown({ named, address }: Starting, { stored, vote }: Found): readonly string[] {
+  const { coordinators = [], members = [] } = stored ?? {};
+  const contact = ('folder' in vote && vote.folder.contact?.coordinators) || [];
+  const known = coordinators.length > 0 ? coordinators : [...members, ...contact];
+  return [...new Set([...named, ...known])].filter((each) => each !== address);
 }

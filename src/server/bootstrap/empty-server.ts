@@ -9,31 +9,26 @@ import {
   type Founding,
   formatOfRecords,
 } from '../../log/directory/data-folder.js';
+import { newMemberId, votersMax } from '../../model/servers.js';
 import type { Listener } from '../../net/http/endpoint.js';
 import { type Method, unary } from '../../rpc/method.js';
 import { retriedVerbs } from '../../rpc/retry/cluster-verbs.js';
 import type { Host } from '../host.js';
-import { listenForProbes, peerRefusals, removalNotice, WaitReason } from '../waiting.js';
+import { listenForProbes, peerRefusals, WaitReason } from '../waiting.js';
 import { type FoundingStep, foundingStep, inOrder, listText } from './founding.js';
+import { helloOf, sayHello } from './hello.js';
 import { openFolder, type Starting } from './inspect.js';
-import { coordinatorsMax } from './intent.js';
-import { Join, storeVote } from './joining-server.js';
 
 /** Milliseconds that a named server may take to answer. */
 export const meetMs = 1_500;
 /** Milliseconds without a call of a member before a server founds. Members dial again at each heartbeat. */
-const quietMs = 2_000;
+export const quietMs = 2_000;
 const callersMax = 8;
 
-/** How the wait of an empty server ends. Its data directory says the rest. */
-export interface Admitted {
-  /** host:port. */
-  readonly coordinators: readonly string[];
-  readonly isSpare: boolean;
-}
-
 /** `restored`: `beforeFounding` has filled the data directory. `objection`: it has said no. Undefined: the server is still empty. */
-type Outcome = Admitted | 'restored' | 'objection' | undefined;
+type Outcome = 'admitted' | 'restored' | 'objection' | undefined;
+
+type JoinStep = Extract<FoundingStep, { type: 'join' }>;
 
 function memberAnswer(id: string, clusterId: string): MeetResponse {
   return { id, clusterId, list: '', token: '', pledge: '' };
@@ -55,6 +50,8 @@ export class EmptyServer {
   readonly #server: Starting;
   readonly #host: Host;
   readonly #reason: WaitReason;
+  /** It is stored only with the place. After a crash in between, the next id replaces this one. */
+  #memberId: string;
   /** As it is on the disk. */
   #founding: Founding | undefined;
   /** Callers that the list lacks. Their silence proves nothing, since the network may have failed. */
@@ -68,6 +65,7 @@ export class EmptyServer {
     this.#server = server;
     this.#host = server.host;
     this.#reason = new WaitReason(server.id, server.host);
+    this.#memberId = newMemberId(server.id, server.host.random.bytes(8));
     this.#founding = stored?.founding;
     this.#unlisted = stored?.notes.callers ?? [];
     this.#storedUnlisted = this.#unlisted;
@@ -78,8 +76,11 @@ export class EmptyServer {
     this.#listeners ??= await this.#listen();
     let isLast = true;
     try {
-      await this.#reviewCallers();
-      const outcome = await this.#take(await this.#survey());
+      const caller = await this.#reviewCallers();
+      const step = await this.#survey();
+      // Without a key this server can't tell a member from a stranger, who would then get the clients' writes.
+      const follows = caller && step.type === 'wait' && !this.#server.config.node?.needsKey;
+      const outcome = (follows && (await this.#join(caller, true))) || (await this.#take(step));
       isLast = outcome !== undefined && outcome !== 'objection';
       return outcome;
     } finally {
@@ -117,20 +118,26 @@ export class EmptyServer {
       this.#unlisted = [...this.#unlisted, caller];
   }
 
-  /** Stores new callers, so that they outlast a restart. Forgets those that are empty servers themselves by now. */
-  async #reviewCallers(): Promise<void> {
+  /**
+   * Stores new callers, so that they outlast a restart. Forgets those that are empty servers themselves by now. Returns the way into the
+   * cluster of one that answers: the first server of kubeadm lists only itself, and has no other.
+   */
+  async #reviewCallers(): Promise<JoinStep | undefined> {
     const callers = this.#unlisted;
     if (callers !== this.#storedUnlisted)
       await this.#write((folder) => folder.storeNotes({ callers }));
     this.#storedUnlisted = callers;
     const asking = callers
       .filter(({ address }) => /:\d+$/.test(address))
-      .map(async (caller) => {
+      .map(async (caller): Promise<JoinStep | undefined> => {
         const answer = await meet(caller.address, this.#host);
-        if (typeof answer !== 'string' && answer.list !== '' && answer.clusterId === '')
-          this.#unlisted = this.#unlisted.filter((each) => each !== caller);
+        if (typeof answer === 'string') return undefined;
+        const { clusterId, list } = answer;
+        if (clusterId !== '') return { type: 'join', clusterId, addresses: [caller.address] };
+        if (list !== '') this.#unlisted = this.#unlisted.filter((each) => each !== caller);
+        return undefined;
       });
-    await Promise.all(asking);
+    return (await Promise.all(asking)).find((step) => step !== undefined);
   }
 
   #answer(): MeetResponse {
@@ -174,7 +181,7 @@ export class EmptyServer {
       case 'drawToken':
         return this.#drawToken(step.isFirst);
       case 'pledge': {
-        const voters = inOrder(this.#server.servers).slice(0, coordinatorsMax);
+        const voters = inOrder(this.#server.servers).slice(0, votersMax);
         const { token } = this.#answer();
         await this.#store({ token, pledge: step.clusterId, voters, records: this.#records });
         return undefined;
@@ -199,7 +206,7 @@ export class EmptyServer {
     return undefined;
   }
 
-  async #found(): Promise<Admitted> {
+  async #found(): Promise<Outcome> {
     const { pledge = '', voters = [], records = 0 } = this.#founding ?? {};
     const { handshake, life$ } = this.#host;
     const { id, config, keys } = this.#server;
@@ -211,28 +218,36 @@ export class EmptyServer {
       });
     if (config.node?.needsKey) keys.closeAtOnce();
     life$.next({ type: 'Founded', clusterId: pledge });
-    return { coordinators: voters.map(([, address]) => address), isSpare: false };
+    return 'admitted';
   }
 
   /** The process takes the cluster for its own only with its place: until then the named servers may come to show another one. */
-  async #join(join: Extract<FoundingStep, { type: 'join' }>): Promise<Admitted | undefined> {
-    const { addresses, loneWitness } = join;
-    const clusterId = Buffer.from(join.clusterId, 'hex');
-    const { clock, network, handshake } = this.#host;
+  async #join(step: JoinStep, onlyReplaces = false): Promise<Outcome> {
+    const { addresses, loneWitness } = step;
+    const clusterId = Buffer.from(step.clusterId, 'hex');
+    const { clock, random, network, handshake, life$ } = this.#host;
     const verbs = retriedVerbs({ addresses, clock, network, cluster: () => clusterId });
-    let step = await new Join(this.#server).tryStep(verbs);
-    // A server without a vote would soon take the free one.
-    if (step.type === 'removeCoordinator') step = await new Join(this.#server).tryStep(verbs);
+    const memberId = this.#memberId;
+    const outcome = await sayHello(
+      helloOf(this.#server, { memberId, onlyReplaces }),
+      verbs,
+      addresses,
+    );
+    if (outcome.type === 'retired') this.#memberId = newMemberId(this.#server.id, random.bytes(8));
     const advice =
       loneWitness === undefined
         ? ''
         : `. Only the witness ${loneWitness} answers for the cluster, and it has no data. If all data is lost, stop ${loneWitness} and empty its data directory: then a restore or a new cluster can begin`;
-    if (step.type === 'wait') this.#reason.set(this.#server.keys.obstacle || step.why + advice);
-    if (step.type === 'stayOut') this.#reason.set(removalNotice(this.#server));
-    if (step.type !== 'placed' && step.type !== 'addCoordinator') return undefined;
+    if ('why' in outcome && !onlyReplaces)
+      this.#reason.set(this.#server.keys.obstacle || outcome.why + advice);
+    if (outcome.type !== 'placed') return undefined;
     handshake.cluster.adopt(clusterId);
-    if (step.type === 'addCoordinator') await storeVote(this.#server, step.name);
-    return { coordinators: step.coordinators, isSpare: step.type === 'placed' && step.isSpare };
+    await this.#write(async (folder) => {
+      await folder.storeContact({ clusterId: step.clusterId, coordinators: outcome.coordinators });
+      await folder.joinAs(memberId, step.clusterId);
+    });
+    life$.next({ type: 'Joined', coordinator: memberId });
+    return 'admitted';
   }
 
   async #store(founding: Founding): Promise<void> {

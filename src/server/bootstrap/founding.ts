@@ -168,8 +168,11 @@ export function restoringStep({ id, list, restoredFrom, answers }: RestoreSurvey
   // A cluster in which this server has run stems from an earlier restore. The operator wants the backup again, and not its later writes.
   const isNewTo = (view: View): boolean =>
     everyoneIn(view).every((node) => node.id !== id || node.incarnation === 0);
-  const same = members.find(({ view }) => view?.restoredFrom === restoredFrom && isNewTo(view));
-  if (same?.view !== undefined) return { type: 'join', view: same.view, address: same.address };
+  const same = members.find(({ view }) => view?.restoredFrom === restoredFrom);
+  // One of the views may be old.
+  const isNew = members.every(({ view }) => view?.restoredFrom !== restoredFrom || isNewTo(view));
+  if (same?.view !== undefined && isNew)
+    return { type: 'join', view: same.view, address: same.address };
   const [other] = members;
   if (other !== undefined) {
     const why = `it holds a restored backup, but ${other.id} at ${other.address} runs in cluster ${other.clusterId}, which has other data. To use the backup, stop the servers of that cluster and start them with empty data directories. To join them, start ${id} with an empty one`;

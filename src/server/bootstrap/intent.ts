@@ -3,9 +3,6 @@ import { KeychainError } from '../../base/errors.js';
 import type { ProbeAddresses, ServerConfig, WitnessConfig } from '../config.js';
 import type { ServerList } from './founding.js';
 
-/** Servers that run a coordinator. More would make every decision slower, and tolerate little more. */
-export const coordinatorsMax = 5;
-
 /** What the flags of a process ask for. */
 export interface Intent {
   readonly id: string;
@@ -15,7 +12,7 @@ export interface Intent {
   readonly listen: string;
   /** The address for clients, where a server answers health checks while it waits. */
   readonly probes: ProbeAddresses | undefined;
-  /** It runs a coordinator if it gets a vote, and a node unless it is a witness. */
+  /** It runs a coordinator, and a node unless it is a witness. */
   readonly isServer: boolean;
   readonly witness: WitnessConfig | undefined;
   /** The list of a server, or the founders of a separate coordinator. */

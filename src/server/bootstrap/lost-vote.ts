@@ -1,6 +1,9 @@
 import { KeychainError } from '../../base/errors.js';
 import { commandLine } from '../../base/shell-command.js';
-import type { ClusterStatusResponse } from '../../gen/keychaindb/v1/coordinator.js';
+import type {
+  ClusterStatusResponse,
+  CoordinatorStatus,
+} from '../../gen/keychaindb/v1/coordinator.js';
 import { newIdentity, recordIdentity } from '../../log/directory/data-folder.js';
 import type { Put } from '../../log/engine/engine.js';
 import { recordSponsor } from '../../raft/durable-record.js';
@@ -78,7 +81,7 @@ async function rejoin(own: Starting, { others, retired, why }: LostVote): Promis
   const admin = verbsOf([...known], host);
   // Only a leader answers this, so a group that can decide nothing is left as it is.
   await admin.members(askMs);
-  // A server without a vote takes the joining steps at each start.
+  // A server draws a member id for an empty store, and says hello.
   if (own.isServer) return quarantine().then(() => []);
   await leaveGroup(own, admin, quarantine);
   return [identityOf(await joinUnderNewName(own, admin))];
@@ -118,7 +121,7 @@ async function joinUnderNewName({ id, address }: Starting, admin: ClusterVerbs):
   }
 }
 
-/** The answers of the coordinators that know a group. */
+/** The answers of the voters. */
 async function statusesAt(
   addresses: readonly string[],
   host: Host,
@@ -126,20 +129,28 @@ async function statusesAt(
   const ask = askStatus(host.network);
   const asked = await Promise.allSettled(addresses.map((address) => ask(address, statusMs)));
   const answers = asked.flatMap((each) => (each.status === 'fulfilled' ? each.value : []));
-  return answers.filter(({ coordinators }) => coordinators.length > 0);
+  // A learner may have missed any number of changes, since no decision needs it.
+  return answers.filter((answer) => votersIn(answer).some(({ answered }) => answered));
+}
+
+/** Under their ids in Raft. */
+function votersIn({ coordinators }: ClusterStatusResponse): readonly CoordinatorStatus[] {
+  return coordinators.flatMap((each) =>
+    each.learner ? [] : { ...each, id: each.memberId ?? each.id },
+  );
 }
 
 /** Undefined unless all that answer know the same group of two voters, with one at this address. */
 function pairIn(answers: readonly ClusterStatusResponse[], address: string) {
   const [first] = answers;
-  const own = first?.coordinators.find((each) => each.address === address);
-  const other = first?.coordinators.find((each) => each.address !== address);
+  const own = first && votersIn(first).find((each) => each.address === address);
+  const other = first && votersIn(first).find((each) => each.address !== address);
   if (first === undefined || own === undefined || other?.answered !== true) return undefined;
   // A member without an entry may be waiting for a sponsor itself.
   if (other.last === 0) return undefined;
-  const isPair = ({ coordinators }: ClusterStatusResponse): boolean =>
-    coordinators.length === 2 &&
-    coordinators.every(({ id, learner }) => !learner && (id === own.id || id === other.id));
+  const isPair = (answer: ClusterStatusResponse): boolean =>
+    votersIn(answer).length === 2 &&
+    votersIn(answer).every(({ id }) => id === own.id || id === other.id);
   if (!answers.every(isPair)) return undefined;
   const members = [own, other].map(({ id, address }) => ({
     id,

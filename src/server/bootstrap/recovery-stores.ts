@@ -18,7 +18,7 @@ import { takeSurvey } from '../recovery-survey.js';
 import type { StoredCluster } from '../stored-cluster.js';
 import { findingAtRest } from '../stores/findings.js';
 import type { StoreKeeper } from '../stores/keeper.js';
-import type { Starting } from './inspect.js';
+import type { Found, Starting } from './inspect.js';
 
 /*
  * R36, R39: moves the two stores of a server to the successor of its cluster, before any role starts. One record in the node's store
@@ -45,7 +45,7 @@ export async function finishMove(
   node: DataFolder,
 ): Promise<void> {
   if (node.succession === undefined) return;
-  const { view, addresses, group } = Succession.decode(node.succession);
+  const { view, addresses, group, memberId } = Succession.decode(node.succession);
   assert(view !== undefined, 'a succession has a view');
   if (group !== undefined && !view.members.some((m) => equalBytes(m.storeId, node.storeId))) {
     host.life$.next({ type: 'RecoveryCancelled' });
@@ -58,6 +58,10 @@ export async function finishMove(
   else {
     await foundGroup(dirs.coordinator, group, view, host);
     await node.engine.write([putSealed(seenKey, View.encode(view).finish())], { sync: true });
+  }
+  if (memberId !== undefined) {
+    const vote = await host.directories.open('coordinator', dirs.coordinator, memberId, false);
+    await vote.joinAs(memberId, clusterId).finally(() => vote.engine.close());
   }
   await node.endSuccession({ clusterId, coordinators: addresses });
   host.life$.next({ type: 'MovedToSuccessor', clusterId, isFounder: group !== undefined });
@@ -77,6 +81,20 @@ export async function moveWitness(
   };
   await keeper.resetVote(dirs.coordinator, [recordIdentity(identity)]);
   host.life$.next({ type: 'MovedToSuccessor', clusterId: contact.clusterId, isFounder: false });
+}
+
+/**
+ * S10: a server that has taken itself for the only voter may have made views and writes of its own, under the numbers of real ones. So its
+ * data is quarantined before it joins. Returns whether the node's store was emptied.
+ */
+export async function emptyOutgrownNode(own: Starting, found: Found): Promise<boolean> {
+  const { node, stored, vote } = found;
+  const caller = vote.state === 'damaged' ? vote.error.metadata['outgrownBy'] : undefined;
+  if (caller === undefined || node === undefined || stored?.view === undefined) return false;
+  await node.storeContact({ clusterId: toHex(stored.clusterId), coordinators: [caller] });
+  const why = `the data directory of ${node.id} is a copy from before its cluster grew`;
+  await own.keeper.resolve(node, await findingAtRest(node, 'diverged', why));
+  return true;
 }
 
 /** Of a store on which no node runs yet. Undefined if the store is damaged. */

@@ -1,47 +1,46 @@
+import type { HelloRequest } from '../../gen/keychaindb/v1/coordinator.js';
 import type { Listener } from '../../net/http/endpoint.js';
+import type { ClusterVerbs } from '../../rpc/retry/cluster-verbs.js';
 import { verbsOf } from '../host.js';
-import type { StoredCluster } from '../stored-cluster.js';
 import { listenForProbes, removalNotice } from '../waiting.js';
+import { sayHello } from './hello.js';
 import type { Starting } from './inspect.js';
-import { mayReturn } from './joining.js';
-import { committedFacts } from './joining-server.js';
-import { successorOf } from './recovery-stores.js';
 
 /** S5: a removed server runs no role. It does not exit either, because its supervisor would only start it again. */
 export class RemovedServer {
-  /** The epoch of the view that has let it return; 0: none has. An older view that keeps it out is void. */
-  returnedIn = 0;
   readonly #own: Starting;
-  readonly #stored: StoredCluster;
+  readonly #hello: HelloRequest;
   readonly #others: readonly string[];
-  #probes: Promise<Listener | undefined> | undefined;
+  readonly #verbs: ClusterVerbs;
+  readonly #reason = { text: '' };
+  #probes: Promise<Listener> | undefined;
 
   /** @param others host:port of the servers to ask */
-  constructor(own: Starting, stored: StoredCluster, others: readonly string[]) {
+  constructor(own: Starting, hello: HelloRequest, others: readonly string[]) {
     this.#own = own;
-    this.#stored = stored;
+    this.#hello = hello;
     this.#others = others;
+    this.#verbs = verbsOf(others, own.host);
+    this.#announce(removalNotice({ ...own, id: hello.name }));
+    this.#probes = own.probes && listenForProbes(own.probes, this.#reason, own.host);
   }
 
-  /** Asks once whether it was added again, or whether a recovery has made another cluster that must be asked. */
-  async mayReturn(): Promise<boolean> {
-    const { host } = this.#own;
-    this.#probes ??= this.#announce();
+  /** Asks once whether it was added again. Undefined: nobody answers. */
+  async mayReturn(): Promise<boolean | undefined> {
     await this.#probes;
-    const facts = await committedFacts(verbsOf(this.#others, host)).catch(() => undefined);
-    if (facts === undefined) return !!(await successorOf(this.#own, this.#stored, undefined));
-    if (mayReturn(this.#own, facts)) this.returnedIn = facts.view.epoch;
-    return this.returnedIn > 0;
+    const outcome = await sayHello(this.#hello, this.#verbs, this.#others);
+    if (outcome.type === 'removed' || outcome.type === 'refused') this.#announce(outcome.why);
+    return outcome.type === 'unanswered' ? undefined : !('why' in outcome);
   }
 
-  async #announce(): Promise<Listener | undefined> {
-    const { id, probes, host } = this.#own;
-    const why = removalNotice(this.#own);
-    host.life$.next({ type: 'RemovedFromCluster', why });
-    return probes && listenForProbes(probes, { text: `${id}: ${why}` }, host);
+  #announce(why: string): void {
+    const { id, host } = this.#own;
+    if (this.#reason.text !== `${id}: ${why}`) host.life$.next({ type: 'RemovedFromCluster', why });
+    this.#reason.text = `${id}: ${why}`;
   }
 
   async close(): Promise<void> {
+    this.#verbs.close();
     await (await this.#probes)?.close();
   }
 }

@@ -33,7 +33,13 @@ export class RestoredServer {
     }
     await this.#probes?.close();
     if (step.type === 'begin') return { type: 'Admitted' };
-    const successor = { view: step.view, addresses: [step.address], group: undefined };
+    // The restore has reserved the name of each founder as its member id, perhaps with a vote (S7).
+    const successor = {
+      view: step.view,
+      addresses: [step.address],
+      group: undefined,
+      memberId: id,
+    };
     return { type: 'SameBackupFound', successor };
   }
 }

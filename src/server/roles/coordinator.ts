@@ -2,28 +2,26 @@ import { distinctUntilChanged, map, type Observable } from 'rxjs';
 import { toHex } from '../../base/bytes.js';
 import { type Cancel, pause } from '../../base/clock.js';
 import { isUnanswered, KeychainError } from '../../base/errors.js';
-import { recordLevelKnown } from '../../base/record-level.js';
+import { recordLevelKnown, recordLevelOfMemberIds } from '../../base/record-level.js';
 import { commandLine } from '../../base/shell-command.js';
 import { version } from '../../base/version.js';
 import { Copies } from '../../coordinator/copies.js';
 import { CoordinatorGroup } from '../../coordinator/group.js';
 import type { CoordinatorFollowers } from '../../coordinator/pipelines.js';
-import {
-  askToPrepare,
-  type PrepareRecords,
-  prepareMethod,
-} from '../../coordinator/prepare-records.js';
+import { prepareMethod, recordPreparer } from '../../coordinator/prepare-records.js';
 import { RegistryMachine } from '../../coordinator/registry-machine.js';
 import { CoordinatorHandle } from '../../coordinator/runtime.js';
 import { coordinatorMethods } from '../../coordinator/service.js';
 import { coordinatorMetrics } from '../../coordinator/telemetry.js';
 import type { Founder } from '../../gen/keychaindb/v1/coordinator.js';
-import type { RaftGroup } from '../../gen/keychaindb/v1/log.js';
+import type { GroupMember, RaftGroup } from '../../gen/keychaindb/v1/log.js';
 import { RaftService } from '../../gen/keychaindb/v1/raft.js';
 import { type DataFolder, formatOfRecords } from '../../log/directory/data-folder.js';
 import type { EventLog } from '../../log/event-log.js';
+import { nameOf, votersMax } from '../../model/servers.js';
+import { listedIn } from '../../model/view.js';
 import { isBlank } from '../../raft/durable-record.js';
-import { isVoter } from '../../raft/group.js';
+import { isVoter, votersOf } from '../../raft/group.js';
 import { type RaftHandle, startRaft } from '../../raft/runtime.js';
 import { currentGroup } from '../../raft/state.js';
 import { type Method, stream } from '../../rpc/method.js';
@@ -38,15 +36,14 @@ import {
 } from '../admission.js';
 import type { CoordinatorPlan } from '../bootstrap/bootstrap.js';
 import { inOrder, type ServerList } from '../bootstrap/founding.js';
-import { coordinatorsMax } from '../bootstrap/intent.js';
 import type { ServerConfig } from '../config.js';
 import type { Host } from '../host.js';
 import { verbsOf } from '../host.js';
-import { probeMethod } from '../reachable.js';
 import { adoptStored, keepAddresses, keepKey } from '../stored-cluster.js';
 import type { StoreKeeper } from '../stores/keeper.js';
 import { type VoteStore, watchCoordinatorStore } from '../stores/vote-store.js';
 import { WaitReason } from '../waiting.js';
+import { Listening } from './listening.js';
 import { recentMethod, sampleLags } from './recent.js';
 
 /** A removed coordinator exits after this time: the request for its removal may have come through it, and waits for the answer. */
@@ -65,6 +62,7 @@ interface Voter {
   /** The machine that `raft` applies to. */
   readonly registry: RegistryMachine;
   readonly node: string | undefined;
+  readonly listening: Listening | undefined;
 }
 
 /** A member of the Raft group, which decides the views of the chain while it leads. */
@@ -99,7 +97,10 @@ export class CoordinatorRole {
     this.#config = config;
     this.#host = host;
 
-    const raise = (records: number): Promise<void> => folder.raiseFormat(formatOfRecords(records));
+    const raise = (records: number): Promise<void> => {
+      handshake.isUpgraded ||= records >= recordLevelOfMemberIds;
+      return folder.raiseFormat(formatOfRecords(records));
+    };
     const coordinator = new CoordinatorHandle({
       raft,
       registry,
@@ -112,9 +113,9 @@ export class CoordinatorRole {
       foundedRecords: own.founders.size > 0 ? folder.founding?.records : undefined,
       founders: foundersOf(config, own.founders),
       recordLevel,
-      prepareRecords: preparing(own.address, raise, host),
+      prepareRecords: recordPreparer({ address: own.address, raise }, network, clock),
       handshake,
-      followers: followersOf(folder, host),
+      followers: followersOf(voter, raise, host),
     });
     this.coordinator = coordinator;
     host.observer?.coordinatorStarted(raft, coordinator);
@@ -129,7 +130,7 @@ export class CoordinatorRole {
         const remedy =
           config.coordinator?.cluster === undefined
             ? `It can't start again. Replace it while it runs: start another one under a new --id with --join, then ${commandLine(['cluster', 'remove'], [id])}`
-            : 'Restart it while a majority of the other servers runs, and it gets a new vote';
+            : 'Restart it while a majority of the other servers runs, and it gets a new member id';
         const message = `the files of ${id} in ${dataDir} are deleted, or their disk is gone: it votes on until it ends. ${remedy}`;
         log.error({ reason: 'CORRUPT' }, message);
       }),
@@ -148,13 +149,14 @@ export class CoordinatorRole {
       askStatus: own.ask,
       node: voter.node,
       servers: config.coordinator?.cluster?.servers,
+      newestView: () => handshake.peers.view,
     });
+    const parts = { coordinator, group, copies, clock, meter, handshake, timing, prober: network };
     this.methods = [
-      ...coordinatorMethods({ coordinator, group, copies, clock, meter, handshake, timing }),
+      ...coordinatorMethods(parts),
       stream(RaftService.messages, (_call, channel) => raft.accept(channel)),
       recentMethod(registry.recent, clock),
       prepareMethod(id, recordLevel, raise),
-      probeMethod(network),
     ];
   }
 
@@ -168,14 +170,16 @@ export class CoordinatorRole {
   /** Call this when the process listens: the leader of a running group dials a coordinator that joins. */
   begin(): void {
     this.#cancels.push(this.#copies.begin());
-    const { join } = this.#voter.own;
+    const { own, listening } = this.#voter;
+    if (listening !== undefined) this.#cancels.push(listening.begin());
+    const { join } = own;
     if (join !== undefined) joinGroup(this.#voter, join, this.#host).catch(this.#host.fatal);
   }
 
   /** A leader hands over first, so that nobody waits for an election. */
   async stop(): Promise<void> {
     const { raft } = this;
-    if (raft.status.role === 'leader' && raft.status.group.members.length > 1) {
+    if (raft.status.role === 'leader' && votersOf(raft.status.group).length > 1) {
       const timeoutMs = 3 * this.#config.timing.electionMs;
       await raft.change({ $case: 'transfer', value: '' }, { timeoutMs });
     }
@@ -187,7 +191,8 @@ export class CoordinatorRole {
 }
 
 function followersOf(
-  folder: DataFolder,
+  { folder, raft }: Voter,
+  raise: (records: number) => Promise<void>,
   { handshake, telemetry, clock, fatal }: Host,
 ): CoordinatorFollowers {
   const { own, traces, log, audit, wall } = telemetry;
@@ -203,22 +208,12 @@ function followersOf(
     micros: () => wall.micros(clock.monotonic()),
     registrySeen: ({ clusterId, view }) => {
       if (clusterId.byteLength > 0) bind(clusterId).catch(fatal);
-      folder.raiseFormat(formatOfRecords(view.records)).catch(fatal);
+      raise(view.records).catch(fatal);
       handshake.peers.know(view);
+      if (raft.status.isCaughtUp) raft.relink();
     },
     groupSeen: ({ members }) => handshake.peers.knowGroup(members.map(({ address }) => address)),
   };
-}
-
-/** A machine may not reach its own address from inside, so it prepares its own store by a call. */
-function preparing(
-  own: string,
-  raise: (records: number) => Promise<void>,
-  { network, clock }: Host,
-): PrepareRecords {
-  const askOther = askToPrepare(network, clock);
-  return (address, records, timeoutMs) =>
-    address === own ? raise(records) : askOther(address, records, timeoutMs);
 }
 
 /** @param pledged the founders in the store of this server; none if it was restored, or has joined */
@@ -226,7 +221,7 @@ function foundersOf({ coordinator }: ServerConfig, pledged: ServerList): readonl
   const listed = coordinator?.cluster?.servers;
   if (listed === undefined) return [];
   return inOrder(pledged.size > 0 ? pledged : listed)
-    .slice(0, coordinatorsMax)
+    .slice(0, votersMax)
     .map(([id, address]) => ({ id, address }));
 }
 
@@ -243,24 +238,33 @@ function copiesOf({ own, raft }: Voter, { peers }: ServerConfig, host: Host): Co
 }
 
 async function startVoter(plan: CoordinatorPlan, config: ServerConfig, host: Host): Promise<Voter> {
-  const { store, address, founders, listed, rolledBack } = plan;
-  const { folder, log, records } = store;
+  const { store, address, founders, rolledBack } = plan;
+  const servers = config.coordinator?.cluster?.servers;
+  const { folder, log, records, durable } = store;
   const { clock, random, network, telemetry, fatal } = host;
   const { cluster } = host.handshake;
   const { id } = folder;
   adoptStored(cluster, folder.clusterId, folder.dir);
+  host.handshake.isUpgraded ||= folder.format >= formatOfRecords(recordLevelOfMemberIds);
   const own = { ...plan, id, dataDir: folder.dir, ask: askStatus(network) };
   // A former address of this coordinator may belong to a namesake in another cluster by now.
   const ask = askStatus(network, toHex(folder.clusterId));
-  await checkVote({ ...own, ask }, store);
+  await checkVote({ ...own, ask }, store, servers !== undefined);
   const warn = (message: string): void => telemetry.log.warn({}, message);
   const registry = new RegistryMachine();
+  const listening =
+    servers && rolledBack && !plan.isNew
+      ? Listening.of({ id, address, servers, durable, outgrown: rolledBack }, host)
+      : undefined;
   const raft = await startRaft({
     ...config.coordinator,
     id,
     address,
     founders,
-    ...(listed === undefined ? { admission: () => admission(own, clock, warn) } : { listed }),
+    ...(servers === undefined
+      ? { admission: () => admission(own, clock, warn) }
+      : { isPledged: true, addressesOf: (member) => addressesOf(member, servers, host) }),
+    isListening: listening && (() => !listening.isOver),
     clusterId: () => cluster.id,
     clock,
     random,
@@ -274,22 +278,36 @@ async function startVoter(plan: CoordinatorPlan, config: ServerConfig, host: Hos
     fatal,
   });
   void raft.removed.then(async () => {
-    if (listed !== undefined) return;
+    if (servers !== undefined) return;
     await pause(clock, removedExitMs);
     const message = `${id} votes no more: another coordinator says that it was removed. If \`keychaindb cluster members\` does not name it, start another one under a new --id with an empty --data-dir`;
     fatal(new KeychainError('MEMBER_REMOVED', message));
   });
-  return { own, folder, log, raft, registry, node: plan.node };
+  return { own, folder, log, raft, registry, node: plan.node, listening };
+}
+
+/** S9: the flags may have moved a member, or its heartbeats. A member of unknown name may be any listed server. */
+function addressesOf(
+  { id, address }: GroupMember,
+  servers: ServerList,
+  { handshake: { peers } }: Host,
+): readonly string[] {
+  const { view } = peers;
+  const name = nameOf(view, id) ?? id;
+  const listed = view && listedIn(view).findLast((m) => m.id === name)?.address;
+  const known = [servers.get(name), listed].filter((at) => at !== undefined);
+  return known.length > 0 ? [...known, address] : [address, ...servers.values()];
 }
 
 /** Rejects, and closes the store, if this id has voted with a directory that is lost, or if it votes in another process. */
 async function checkVote(
-  own: FreshCoordinator & Pick<CoordinatorPlan, 'listed'>,
+  own: FreshCoordinator,
   { log, durable }: VoteStore,
+  isServer: boolean,
 ): Promise<void> {
   const known = currentGroup(durable).group.members.find((m) => m.id === own.id)?.address ?? '';
   try {
-    const mayBeLost = isBlank(durable) && own.listed === undefined;
+    const mayBeLost = isBlank(durable) && !isServer;
     await (mayBeLost ? refuseLostFolder(own) : refuseTwin(own, known));
   } catch (error) {
     await log.close();

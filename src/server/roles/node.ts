@@ -29,7 +29,7 @@ import type { GetTraceRequest } from '../../gen/keychaindb/v1/telemetry.js';
 import { type DataFolder, formatOfRecords } from '../../log/directory/data-folder.js';
 import type { QuarantinedCopy } from '../../log/directory/set-aside.js';
 import type { Store } from '../../log/open-log.js';
-import { everyoneIn, isFullMember, memberOf, processIn, servesIn } from '../../model/view.js';
+import { everyoneIn, memberOf, servesIn } from '../../model/view.js';
 import type { Method } from '../../rpc/method.js';
 import type { Span } from '../../telemetry/span.js';
 import { describeEviction } from '../../telemetry/view-spans.js';
@@ -52,13 +52,13 @@ const answerOnMs = 200;
 
 export interface NodePlan extends NodeConfig {
   readonly folder: DataFolder;
-  /** host:port of coordinators. */
-  readonly coordinators: readonly string[];
+  /** host:port of the coordinators, as far as they are known now. */
+  coordinators(): readonly string[];
   readonly accepts: AcceptsCluster;
   readonly keeper: StoreKeeper;
   readonly keys: Pick<KeyExchange, 'close'>;
   readonly life: NonNullable<NodeOptions['life']>;
-  readonly vote: NonNullable<NodeOptions['vote']>;
+  readonly memberId: NodeOptions['memberId'];
   restart(restart: Restart): void;
 }
 
@@ -110,7 +110,7 @@ export class NodeRole {
       detectionMs: config.timing.detectionMs,
       state: () => this.#current?.state,
       ready$: this.serving$,
-      admin: () => verbsOf(this.#coordinators, host),
+      admin: () => verbsOf(plan.coordinators(), host),
     };
     this.store = new NodeStore(user, host);
     this.#left = new Promise((resolve) => {
@@ -142,13 +142,6 @@ export class NodeRole {
   get isServing(): boolean {
     const { active, self, removed } = this.#current?.state ?? {};
     return active !== undefined && self !== undefined && !removed && servesIn(active, self);
-  }
-
-  /** It is ready, and entitled to a vote. A surplus member is so outside the chain, too (V3). */
-  get isFullMember(): boolean {
-    const state = this.#current?.state;
-    const own = state && processIn(state.seen, state.self);
-    return this.isReady && own !== undefined && isFullMember(own);
   }
 
   /** It serves in the chain, or is a spare that answers strong reads. */
@@ -327,7 +320,7 @@ export class NodeRole {
       peers: network.dialer(ChainService.peer),
       probes: network.dialer(ChainService.probe),
       links: network.dialer(ChainService.follow),
-      coordinators: { addresses: this.#coordinators, dialer },
+      coordinators: { addresses: tuning.coordinators, dialer },
       isOwnCluster: (clusterId) => handshake.cluster.is(clusterId),
       ownClusterId: () => handshake.cluster.id,
       fatal,
@@ -347,10 +340,6 @@ export class NodeRole {
 
   get announced(): readonly string[] {
     return this.#announced;
-  }
-
-  get #coordinators(): readonly string[] {
-    return [...new Set([...this.#plan.coordinators, ...this.#announced])];
   }
 
   /** Each coordinator sends the cause, and does so again to each incarnation. */
@@ -434,7 +423,7 @@ export class NodeRole {
     const member = () => handle?.state.seen && memberOf(handle.state.seen, handle.state.self);
     if (handle === undefined || member() === undefined) return;
     const { clock, telemetry } = this.#host;
-    const verbs = verbsOf(this.#coordinators, this.#host);
+    const verbs = verbsOf(this.#plan.coordinators(), this.#host);
     const drain = async (timeoutMs: number): Promise<void> => {
       const deadline = clock.monotonic() + timeoutMs;
       await verbs.drainMember({ id: this.id, expectedEpoch: 0 }, timeoutMs);

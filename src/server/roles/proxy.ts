@@ -9,7 +9,6 @@ import {
   switchMap,
 } from 'rxjs';
 import { ArchiveRelay } from '../../api/archive-relay.js';
-import { memberIdOf } from '../../api/etcd/call.js';
 import { etcdHealthRoutes } from '../../api/etcd/http/health.js';
 import { httpRoutes } from '../../api/etcd/http/routes.js';
 import type { SaveBackup } from '../../api/etcd/maintenance.js';
@@ -46,6 +45,7 @@ import type { NodePlace } from '../../proxy/routing/state.js';
 import { type ProxyHandle, startProxy, strangerNotice } from '../../proxy/runtime.js';
 import type { ProxyTelemetry } from '../../proxy/tracing.js';
 import { ProxyWatches, type WatchesOptions } from '../../proxy/watches.js';
+import { isVoter } from '../../raft/group.js';
 import { certificateNamesUser } from '../../rpc/client-auth.js';
 import type { Method } from '../../rpc/method.js';
 import type { ClusterVerbs } from '../../rpc/retry/cluster-verbs.js';
@@ -62,7 +62,7 @@ import {
 } from '../../telemetry/service.js';
 import type { ProxyConfig, ServerConfig } from '../config.js';
 import type { Host, ProcessTelemetry } from '../host.js';
-import { verbsOf } from '../host.js';
+import { ticks, verbsOf } from '../host.js';
 import { type AcceptsCluster, ownCoordinators } from '../stored-cluster.js';
 import { closing } from './closing.js';
 import { etcdBackup } from './etcd-backup.js';
@@ -81,6 +81,8 @@ export interface ProxyPlan extends ProxyConfig {
 export interface RolesHere extends CheckedRoles {
   /** host:port at which other servers reach them. */
   readonly address: string;
+  /** host:port, as they are known now. */
+  coordinators(): readonly string[];
   describe(): DescribeResponse;
   readonly recover: Method | undefined;
 }
@@ -126,13 +128,13 @@ export class ProxyRole {
     this.#peers = new TelemetryPeers(network, () => this.#processes());
 
     const addresses$ = new BehaviorSubject(coordinators);
-    // The group names a server before that has started its coordinator. It would relay its own questions without end.
-    const relay = here?.coordinator === undefined ? here?.address : undefined;
-    addresses$.subscribe((all) => this.cluster.follow(all.filter((at) => at !== relay)));
+    addresses$.subscribe((all) => this.cluster.follow(all));
     this.#following = this.#coordinators$().subscribe((addresses) => addresses$.next(addresses));
-    // A coordinator that has a leader learns each view at once, so the others need not repeat it here.
-    const watched$ = here?.coordinator?.hasLeader$.pipe(
-      switchMap((hasLeader) => (hasLeader ? of([here.address]) : addresses$)),
+    // A voter that has a leader learns each view at once, and soon misses that leader. So the others need not repeat the view here.
+    const watched$ = here?.coordinator.raft.status$.pipe(
+      map(({ id, leader, group }) => leader !== undefined && isVoter(group, id)),
+      distinctUntilChanged(),
+      switchMap((isLed) => (isLed ? of([here.address]) : addresses$)),
     );
 
     const timing = calmer(ofNodes);
@@ -305,7 +307,6 @@ export class ProxyRole {
     };
     const context = {
       name: this.#id,
-      memberId: memberIdOf(this.#id),
       sorts: new SortMemory(this.#host.usage),
       named: { revision: 0 },
       handler: proxy,
@@ -340,13 +341,10 @@ export class ProxyRole {
   /** host:port of every coordinator as they come and go, and of those that were named at the start. */
   #coordinators$(): Observable<readonly string[]> {
     const { coordinators: named, here } = this.#plan;
-    if (here?.coordinator !== undefined) {
-      return here.coordinator.raft.status$.pipe(
-        map(({ group }) => group),
-        distinctUntilChanged(),
-        map(({ members }) => [
-          ...new Set([here.address, ...members.map((m) => m.address), ...named]),
-        ]),
+    if (here !== undefined) {
+      return merge(here.coordinator.raft.status$, ticks(this.#host.clock, coordinatorsMs)).pipe(
+        map(here.coordinators),
+        distinctUntilChanged((a, b) => a.join() === b.join()),
       );
     }
     return new Observable((subscriber) =>
@@ -354,11 +352,8 @@ export class ProxyRole {
         // While the cluster is unknown, a coordinator of another cluster might answer.
         if (this.clusterId().byteLength === 0) return;
         // If nobody answers, keep the known addresses: the coordinators named at the start may be gone for good.
-        // `--join` may name spares. They would pass each other's questions on in a circle.
-        const spares = nodesOf(this.proxy.view).filter(({ spare }) => spare);
-        const kept = named.filter((at) => !spares.some(({ address }) => address === at));
         void this.#group().then(
-          (group) => group && subscriber.next([...new Set([...kept, ...Object.values(group)])]),
+          (group) => group && subscriber.next([...new Set([...named, ...Object.values(group)])]),
         );
       }),
     );

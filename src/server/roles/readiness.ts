@@ -4,17 +4,19 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
-import { type BehaviorSubject, distinctUntilChanged, map, merge, Observable, tap } from 'rxjs';
+import { distinctUntilChanged, map, merge, Observable, tap } from 'rxjs';
 import { type Clock, every } from '../../base/clock.js';
 import type { Timing } from '../../base/timing.js';
 import { hasReadLease } from '../../chain/protocol/reads/read-lease.js';
 import type { Standby } from '../../gen/keychaindb/v1/auth.js';
 import type { View } from '../../gen/keychaindb/v1/coordinator.js';
 import { isStandby } from '../../model/auth/users.js';
-import { everyoneIn, isServing, isShort } from '../../model/view.js';
+import { hasMemberIds } from '../../model/servers.js';
+import { everyoneIn, isServing, isShort, kindOf, nodesOf } from '../../model/view.js';
 import { type HealthCheck, standbyCheck } from '../../net/http/health.js';
 import type { ProxyHandle } from '../../proxy/runtime.js';
 import { isVoter } from '../../raft/group.js';
+import type { RaftHandle } from '../../raft/runtime.js';
 import type { CoordinatorRole } from './coordinator.js';
 import type { NodeRole } from './node.js';
 
@@ -24,7 +26,7 @@ export interface ReadinessFacts {
   readonly view: View | undefined;
   /** The node serves in its active view, or is a current replica. */
   readonly isNodeReady: boolean;
-  /** The server runs a coordinator that is no voter, or may yet have to start one. */
+  /** Its coordinator should vote, and does not. */
   readonly lacksVote: boolean;
   /** The node has had no read lease for longer than a failover takes. A member that is cut off does not learn of its eviction. */
   readonly lacksReadLease: boolean;
@@ -69,14 +71,23 @@ const pollMs = 250;
 
 export interface CheckedRoles {
   readonly node: NodeRole;
-  readonly coordinator: CoordinatorRole | undefined;
-  /** The server runs no coordinator, and does not know yet that it needs none. */
-  readonly awaitsVote$: BehaviorSubject<boolean>;
+  readonly coordinator: CoordinatorRole;
+}
+
+/** Below record level 6 no server gets a vote, so one without it must not hold up the upgrade. */
+function lacksVote(
+  { id, state, status }: RaftHandle,
+  view: View | undefined,
+  name: string,
+): boolean {
+  if (state.removed) return true;
+  const isReplica = nodesOf(view).some((m) => m.id === name && kindOf(m) === 'replica');
+  return !isVoter(status.group, id) && !isReplica && (view === undefined || hasMemberIds(view));
 }
 
 /** Emits the checks of a server at once, and at each change. */
 export function watchServerChecks(
-  { node, coordinator, awaitsVote$ }: CheckedRoles,
+  { node, coordinator: { raft } }: CheckedRoles,
   proxy: Pick<ProxyHandle, 'view' | 'view$'>,
   clock: Clock,
   timing: Timing,
@@ -87,20 +98,16 @@ export function watchServerChecks(
     const now = clock.monotonic();
     const state = node.current?.state;
     if (state && (state.replica.isCurrent || hasReadLease(state, now))) confirmedAt = now;
-    const raft = coordinator?.raft;
     return serverChecks({
       id: node.id,
       view: proxy.view,
       isNodeReady: node.serving$.value,
-      lacksVote: raft
-        ? raft.state.removed || !isVoter(raft.status.group, raft.id)
-        : awaitsVote$.value,
+      lacksVote: lacksVote(raft, proxy.view, node.id),
       standby: state?.ledger.committedUsers.standby,
       lacksReadLease: now - confirmedAt > failoverMs,
     });
   };
   const polls$ = new Observable<void>((poll) => every(clock, pollMs, () => poll.next()));
-  const group$: Observable<unknown> = coordinator?.raft.status$ ?? awaitsVote$;
   // All members have just agreed on a view with this node, whose first read lease may come a moment later.
   const serving$ = node.serving$.pipe(
     distinctUntilChanged(),
@@ -108,7 +115,7 @@ export function watchServerChecks(
       if (isServing) confirmedAt = clock.monotonic();
     }),
   );
-  return merge(serving$, proxy.view$, group$, polls$).pipe(
+  return merge(serving$, proxy.view$, raft.status$, polls$).pipe(
     map(check),
     distinctUntilChanged((a, b) => isDeepStrictEqual(a, b)),
   );

@@ -13,8 +13,6 @@ import {
   type Survivor,
 } from '../../gen/keychaindb/v1/recovery.js';
 import type { DescribeResponse } from '../../gen/keychaindb/v1/server.js';
-import { mayLead } from '../../raft/election.js';
-import { hearsLeader } from '../../raft/state.js';
 import { type Method, unary } from '../../rpc/method.js';
 import type { Network } from '../../rpc/network.js';
 import type { Host } from '../host.js';
@@ -29,7 +27,7 @@ export interface RecoveryParts {
   readonly node: NodeRole | undefined;
   /** The view in the node's store at the start: a node with much data takes long to open it. */
   readonly storedView: View | undefined;
-  readonly coordinator: CoordinatorRole | undefined;
+  readonly coordinator: CoordinatorRole;
   readonly archive: Archive | undefined;
   /** host:port of this server, and of those that its flags and its data directory name. */
   readonly address: string;
@@ -61,7 +59,10 @@ export class Recovery {
 
   /** False: its cluster may have a successor. */
   get hearsCluster(): boolean {
-    return this.#parts.coordinator === undefined ? this.#hearsChain : this.#hasLeader;
+    // Below record level 6 the coordinator of a replica is in no group.
+    const { node, coordinator, describe } = this.#parts;
+    if (coordinator.raft.status.group.members.length > 0) return this.#hasLeader;
+    return node?.isServing ? describe().hasReadLease : node?.isReady === true;
   }
 
   /** Resolves when the store of the node may be closed. */
@@ -111,18 +112,9 @@ export class Recovery {
     return left;
   }
 
-  /** A member whose peers are lost still serves by its last view: only its read lease ends. */
-  get #hearsChain(): boolean {
-    const { node, describe } = this.#parts;
-    if (node === undefined) return false;
-    return node.isServing ? describe().hasReadLease : node.isReady;
-  }
-
-  /** A voter drops a silent leader at its next election. A learner stands for none, and names that leader for ever. */
   get #hasLeader(): boolean {
-    const state = this.#parts.coordinator?.raft.state;
-    if (state?.leader === undefined || state.removed) return false;
-    return mayLead(state) || hearsLeader(state, this.#host.clock.monotonic());
+    const { leader, removed } = this.#parts.coordinator.raft.state;
+    return leader !== undefined && !removed;
   }
 
   #own(): Survivor {
@@ -132,8 +124,8 @@ export class Recovery {
       address,
       clusterId: this.#host.handshake.cluster.id,
       view: this.#view(),
-      coordinator: coordinator?.id ?? '',
-      group: coordinator?.raft.status.group,
+      coordinator: coordinator.id,
+      group: coordinator.raft.status.group,
       hasLeader: this.#hasLeader,
       copy: this.#copy(),
       isStarting: node !== undefined && node.current === undefined,
@@ -149,8 +141,8 @@ export class Recovery {
   #view(): View | undefined {
     const { node, coordinator, storedView } = this.#parts;
     if (node !== undefined) return node.current?.state.seen ?? storedView;
-    const view = coordinator && storedRegistry(coordinator.raft.state.durable).view;
-    return view?.clusterId.byteLength ? view : undefined;
+    const { view } = storedRegistry(coordinator.raft.state.durable);
+    return view.clusterId.byteLength ? view : undefined;
   }
 
   #copy(): SurvivingCopy | undefined {

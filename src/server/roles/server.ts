@@ -10,13 +10,12 @@ import {
 } from 'rxjs';
 import { serverMetrics } from '../../api/etcd/metrics.js';
 import { defaultClientUrl } from '../../api/etcd/servers.js';
-import { relayedMethods } from '../../api/service.js';
 import { addressOf } from '../../base/address.js';
 import { assert } from '../../base/assert.js';
 import { toHex } from '../../base/bytes.js';
-import { every, pause } from '../../base/clock.js';
+import { every } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
-import { CoordinatorService, ServerVote, type View } from '../../gen/keychaindb/v1/coordinator.js';
+import type { HelloRequest, View } from '../../gen/keychaindb/v1/coordinator.js';
 import { Succession } from '../../gen/keychaindb/v1/recovery.js';
 import { type DescribeResponse, ServerService } from '../../gen/keychaindb/v1/server.js';
 import type { OfKind } from '../../log/loop/subscribers.js';
@@ -25,8 +24,9 @@ import type { Listener } from '../../net/http/endpoint.js';
 import { type HealthCheck, healthRoutes, isServerReady } from '../../net/http/health.js';
 import { bindRoutes } from '../../net/http/route.js';
 import { relayMethod } from '../../proxy/relay.js';
+import { isVoter } from '../../raft/group.js';
 import { Account } from '../../rpc/account.js';
-import { type Method, unary } from '../../rpc/method.js';
+import { unary } from '../../rpc/method.js';
 import { LocalNetwork } from '../../rpc/network.js';
 import type { Metrics } from '../../telemetry/metrics.js';
 import { type TelemetryServiceOptions, telemetryMethods } from '../../telemetry/service.js';
@@ -39,7 +39,6 @@ import {
 import { meetMethod } from '../bootstrap/empty-server.js';
 import { directoriesFor, type Starting } from '../bootstrap/inspect.js';
 import { intentOf } from '../bootstrap/intent.js';
-import { RunningJoin, storeVote } from '../bootstrap/joining-server.js';
 import { moveWitness } from '../bootstrap/recovery-stores.js';
 import type { ProxyConfig, ServerConfig } from '../config.js';
 import { type Host, hostOfRole, type ProcessHost } from '../host.js';
@@ -47,10 +46,10 @@ import { KeyExchange } from '../key-exchange.js';
 import { type Job, type LifeInput, type Restart, tickMs } from '../life.js';
 import { lifeMetrics, uneventfulLife } from '../life-events.js';
 import { type Jobs, Life } from '../life-loop.js';
-import { clusterIn, type StoredCluster } from '../stored-cluster.js';
 import { StoreKeeper } from '../stores/keeper.js';
-import { listenForProbes, peerRefusals } from '../waiting.js';
-import { CoordinatorRole, removedExitMs } from './coordinator.js';
+import { listenForProbes } from '../waiting.js';
+import { CoordinatorRole } from './coordinator.js';
+import { Membership } from './membership.js';
 import { type NodePlan, NodeRole } from './node.js';
 import { ProxyRole, type RolesHere } from './proxy.js';
 import { Recovery, type RecoveryParts } from './recovery.js';
@@ -118,7 +117,8 @@ class Server {
   #address = '';
   /** host:port for clients; the port is 0 until the kernel has chosen one. */
   #clientAddress: string;
-  #coordinators: readonly string[] = [];
+  /** host:port of coordinators, from the flags and the data directory. */
+  #known: readonly string[] = [];
   #coordinator: CoordinatorRole | undefined;
   #node: NodeRole | undefined;
   #proxy: ProxyRole | undefined;
@@ -126,12 +126,11 @@ class Server {
   /** Set for a server. */
   #recovery: Recovery | undefined;
   #rivals: Rivals | undefined;
-  #join: RunningJoin | undefined;
-  readonly #awaitsVote$ = new BehaviorSubject(false);
+  #membership: Membership | undefined;
   /** The polls that end before the roles stop. */
   readonly #polls = new Subscription();
   /** Set when the process listens. */
-  #stopSteps: ((leaves: boolean, isRemoved: boolean) => StopSteps) | undefined;
+  #stopSteps: ((leaves: boolean) => StopSteps) | undefined;
   #onListening: (running: RunningServer) => void = () => undefined;
 
   constructor(own: Starting, network: LocalNetwork) {
@@ -169,16 +168,9 @@ class Server {
         this.#onListening(running);
         return undefined;
       },
-      completeMembership: () => this.#runningJoin().completeMembership(),
-      takeFreeVote: () => {
-        if (this.#awaitsVote$.value) this.#awaitsVote$.next(false);
-        return this.#runningJoin().takeFreeVote();
-      },
-      awaitRemoval: async () => {
-        assert(this.#coordinator !== undefined, 'it has a vote');
-        await this.#coordinator.raft.removed;
-        await pause(this.#host.clock, removedExitMs);
-        return { type: 'RestartNeeded', restart: { type: 'removed' } };
+      checkMembership: () => {
+        assert(this.#membership !== undefined, 'only a server is a member');
+        return this.#membership.check();
       },
       startTicks: async () => this.#startTicks(),
       seekSuccessor: async () => {
@@ -186,83 +178,70 @@ class Server {
         return { type: 'SurveyEnded' };
       },
       closeRoles: (job) => this.#closeRoles(job),
-      awaitReturn: async () => {
-        const input = await bootstrap.awaitReturn(this.#stopSteps && this.#lastKnown());
-        if (input.type === 'Admitted' && this.#stopSteps) this.#host.network.close();
-        return input;
-      },
-      closeProbes: async () => {
-        await bootstrap.closeProbes();
-        return { type: 'Closed' };
-      },
+      awaitReturn: () => bootstrap.awaitReturn(),
     };
   }
 
   /** Each role may dial the ones before it at once. */
   async #openRoles(plan: Plan): Promise<void> {
     const network = this.#network;
-    const { id, address, config, keeper, wantsSpare, isServer } = this.#own;
+    const { id, address, config, keeper, keys } = this.#own;
+    const { hello } = plan;
     this.#address = address;
-    if (plan.coordinator !== undefined)
-      await this.#startCoordinator(plan.coordinator, config.node && (plan.node?.id ?? id));
-    if (config.coordinator !== undefined) network.offer(address, this.#coordinator?.methods ?? []);
-    const members = this.#coordinator?.raft.status.group.members ?? [];
-    const coordinators = [...new Set([...plan.coordinators, ...members.map((m) => m.address)])];
-    this.#coordinators = coordinators;
+    this.#known = plan.coordinators;
+    if (plan.coordinator !== undefined) {
+      const role = await this.#startCoordinator(plan.coordinator, config.node && hello?.name);
+      network.offer(address, role.methods);
+      this.#membership = hello && new Membership(this.#own, hello, role, this.#everKnown);
+    }
     if (config.node !== undefined) {
-      const folder = await nodeFolderOf(this.#own, { ...plan, coordinators });
+      const folder = await nodeFolderOf(this.#own, { ...plan, coordinators: this.#coordinators() });
       const ofNode: NodePlan = {
         ...config.node,
-        spare: wantsSpare || plan.isSpare === true,
-        folder,
-        coordinators,
+        ...{ folder, keeper, keys, memberId: hello?.memberId },
+        // A server says hello instead.
+        join: config.node.join && hello === undefined,
+        coordinators: this.#coordinators,
         accepts: this.#accepts,
-        keeper,
-        keys: this.#own.keys,
         life: () => (this.#life$.value === uneventfulLife ? undefined : this.#life$.value),
-        vote: () => this.#vote,
         restart: (restart) => this.#restart(restart),
       };
-      this.#awaitsVote$.next(isServer && !plan.coordinator && !ofNode.spare);
       const node = this.#openNode(ofNode, plan.stored?.view, this.#hostOf('node', folder.id));
       network.offer(address, node.methods);
     }
-    if (config.witness !== undefined) this.#openWitness();
+    if (config.witness !== undefined && hello !== undefined) this.#openWitness(hello);
     if (config.proxy !== undefined) this.#openProxy(config.proxy, this.#hostOf('proxy', id));
   }
 
-  get #vote(): ServerVote | undefined {
-    if (this.#coordinator !== undefined) return ServerVote.HELD;
-    return this.#awaitsVote$.value ? ServerVote.AWAITED : undefined;
-  }
+  readonly #everKnown = (): readonly string[] => [
+    ...new Set([...this.#known, ...(this.#node?.announced ?? [])]),
+  ];
 
-  #lastKnown(): StoredCluster {
-    const coordinators = [...new Set([...this.#coordinators, ...(this.#node?.announced ?? [])])];
-    const contact = { clusterId: this.#host.handshake.cluster.hex, coordinators };
-    return clusterIn(this.#node?.view, this.#own.id, contact);
-  }
+  /** host:port. */
+  readonly #coordinators = (): readonly string[] =>
+    this.#membership?.coordinators() ?? this.#everKnown();
 
   #hostOf(role: Parameters<typeof hostOfRole>[1], id: string): Host {
     return this.#own.isServer ? hostOfRole(this.#host, role, id) : this.#host;
   }
 
   /** @param node the id of the node in this process */
-  async #startCoordinator(plan: CoordinatorPlan, node: string | undefined): Promise<void> {
-    const { config, host, keeper, isServer } = this.#own;
+  async #startCoordinator(
+    plan: CoordinatorPlan,
+    node: string | undefined,
+  ): Promise<CoordinatorRole> {
+    const { id, config, host, keeper, isServer } = this.#own;
     const { folder } = plan.store;
     // The next start replaces the store like a damaged one.
-    const rolledBack = (): void => {
+    const rolledBack = (outgrownBy?: string): void => {
       host.life$.next({ type: 'VoteLost', coordinator: folder.id, cause: 'rolledBack' });
       folder
-        .storeNotes({ isRolledBack: true })
-        .then(() => this.#restart({ type: 'voteLost', cause: 'rolledBack' }), host.fatal);
+        .storeNotes({ isRolledBack: true, outgrownBy })
+        .then(() => this.#restart({ type: 'rolledBack' }), host.fatal);
     };
     const whole = { ...plan, keeper, ...(isServer && { node, rolledBack }) };
-    this.#coordinator = await CoordinatorRole.start(
-      whole,
-      config,
-      this.#hostOf('coordinator', folder.id),
-    );
+    this.#coordinator = await CoordinatorRole.start(whole, config, this.#hostOf('coordinator', id));
+    return this.#coordinator;
   }
 
   #openNode(plan: NodePlan, storedView: View | undefined, ofRole: Host): NodeRole {
@@ -274,7 +253,6 @@ class Server {
     this.#openRecovery({
       id: node.id,
       storedView,
-      others: () => [...this.#own.named, ...(folder.contact?.coordinators ?? [])],
       leave: async (succession) => {
         await folder.beginSuccession(Succession.encode(succession).finish());
         this.#restart({ type: 'recovered' });
@@ -284,36 +262,37 @@ class Server {
     return node;
   }
 
-  #openWitness(): void {
-    const { id, named } = this.#own;
-    this.#witness = new WitnessRole(this.#own, this.#coordinator);
+  #openWitness(hello: HelloRequest): void {
+    this.#witness = this.#coordinator && new WitnessRole(hello, this.#coordinator);
     this.#openRecovery({
-      id,
+      id: hello.name,
       storedView: undefined,
-      others: () => [...named, ...this.#coordinators],
       leave: async (unstored) => this.#restart({ type: 'recovered', unstored }),
     });
   }
 
-  #openRecovery(parts: Pick<RecoveryParts, 'id' | 'storedView' | 'others' | 'leave'>): void {
-    const roles = { node: this.#node, coordinator: this.#coordinator, describe: this.#describe };
+  #openRecovery(parts: Pick<RecoveryParts, 'id' | 'storedView' | 'leave'>): void {
+    const [node, coordinator, address] = [this.#node, this.#coordinator, this.#address];
+    assert(coordinator !== undefined, 'a server has a coordinator');
     const archive = this.#config.node?.archive?.archive;
+    const others = (): readonly string[] => [...this.#everKnown(), ...this.#coordinators()];
     this.#recovery = new Recovery(
-      { ...parts, ...roles, archive, address: this.#address },
+      { ...parts, node, coordinator, archive, address, others, describe: this.#describe },
       this.#host,
     );
   }
 
   #openProxy(proxy: ProxyConfig, ofRole: Host): void {
-    const [address, coordinators] = [this.#address, this.#coordinators];
-    const here = this.#node && {
-      node: this.#node,
-      coordinator: this.#coordinator,
-      awaitsVote$: this.#awaitsVote$,
-      address,
-      describe: this.#describe,
-      recover: this.#recovery?.recoverMethod,
-    };
+    const coordinators = this.#coordinators();
+    const here = this.#node &&
+      this.#coordinator && {
+        node: this.#node,
+        coordinator: this.#coordinator,
+        coordinators: this.#coordinators,
+        address: this.#address,
+        describe: this.#describe,
+        recover: this.#recovery?.recoverMethod,
+      };
     this.#proxy = new ProxyRole(
       { ...proxy, coordinators, here, accepts: this.#accepts },
       this.#config,
@@ -338,7 +317,7 @@ class Server {
     const { telemetry } = this.#host;
     const node = this.#node;
     // The address of this server answers for the coordinators, too: it always knows the present ones.
-    const coordinators = [...new Set([this.#address, ...this.#coordinators])];
+    const coordinators = [...new Set([this.#address, ...this.#coordinators()])];
     const serverChecks$: Observable<readonly HealthCheck[]> =
       this.#proxy?.serverChecks$ ?? this.#witness?.checks$ ?? of([]);
     const workers =
@@ -373,7 +352,7 @@ class Server {
     const store = node?.store.open();
     const running = store?.then((opened) => node?.run(opened, this.#address));
     this.#polls.add(this.#rivals?.changes$.subscribe((event) => this.#host.life$.next(event)));
-    this.#stopSteps = (leaves, isRemoved) => ({
+    this.#stopSteps = (leaves) => ({
       recovery: () => this.#recovery?.stop(),
       // Clients go first, while the node and the coordinator still serve their last calls.
       clients: () => {
@@ -387,8 +366,7 @@ class Server {
       proxy: () => this.#proxy?.close(),
       coordinator: () => this.#coordinator?.stop(),
       connections: () => {
-        // A removed server goes on asking whether it may return.
-        if (!isRemoved) this.#host.network.close();
+        this.#host.network.close();
         return peers?.close();
       },
       telemetry: () => telemetry.close(),
@@ -419,24 +397,12 @@ class Server {
     this.#life.give({ type: 'RestartNeeded', restart });
   }
 
-  #runningJoin(): RunningJoin {
-    const [node, coordinator] = [this.#node ?? this.#witness, this.#coordinator];
-    assert(node !== undefined, 'only a server joins');
-    const isStopping = (): boolean => !['joining', 'voteless'].includes(this.#life.phase);
-    const roles = { node, coordinator, coordinators: this.#coordinators, isStopping };
-    this.#join ??= new RunningJoin(this.#own, roles);
-    return this.#join;
-  }
-
   #startTicks(): undefined {
     const recovery = this.#recovery;
     if (recovery === undefined) return;
     const tick = (): void => {
       const others = this.#node?.current?.view?.others.length ?? 0;
       this.#life.give({ type: 'Ticked', hearsCluster: recovery.hearsCluster, others });
-      // A server with a vote stays until the group has removed that, too.
-      if (!this.#coordinator && this.#bootstrap.isKeptOut(this.#node?.view))
-        this.#restart({ type: 'removed' });
     };
     this.#polls.add(every(this.#host.clock, tickMs, tick));
   }
@@ -444,12 +410,10 @@ class Server {
   async #closeRoles({ leaves, restart }: OfKind<Job, 'closeRoles'>): Promise<LifeInput> {
     assert(this.#stopSteps !== undefined, 'the process listens');
     this.#polls.unsubscribe();
-    await this.#stopInOrder(this.#stopSteps(leaves, restart?.type === 'removed'));
+    this.#membership?.close();
+    await this.#stopInOrder(this.#stopSteps(leaves));
     const own = this.#own;
-    if (restart?.type === 'voteAdded') await storeVote(own, restart.name);
-    const isVoteRemoved =
-      restart?.type === 'voteLost' ? restart.cause === 'removed' : restart?.type === 'removed';
-    if (isVoteRemoved && this.#coordinator) await own.keeper.resetVote(own.dirs.coordinator);
+    if (restart?.type === 'retired') await this.#membership?.renew(restart.isRemoved);
     if (restart?.type === 'copyRestored') await this.#node?.restore(restart.copy);
     if (restart?.type === 'recovered' && restart.unstored) await moveWitness(own, restart.unstored);
     return { type: 'Closed' };
@@ -485,13 +449,7 @@ class Server {
       address: peers.listen,
       flag: this.#own.probes === undefined ? '--listen' : '--peer-listen',
       methods: [
-        // A server without a coordinator passes questions about the cluster on, so that every server can be named in a list.
-        ...(coordinator
-          ? withStoredStatus(coordinator.methods, proxy?.storedStatus)
-          : proxy === undefined
-            ? []
-            : relayedToPeers(proxy)),
-        ...(this.#witness && !coordinator ? peerRefusals(this.#config.id, () => undefined) : []),
+        ...(coordinator ? withStoredStatus(coordinator.methods, proxy?.storedStatus) : []),
         meetMethod(this.#own, (request) => this.#rivals?.called(request)),
         ...(node?.methods ?? []),
         ...(proxy === undefined ? [] : [relayMethod(this.#host.network, () => proxy.proxy.view)]),
@@ -540,15 +498,6 @@ class Server {
   };
 }
 
-/** A question for the local status stays local. The group may have this address for a coordinator, and would ask here without end. */
-function relayedToPeers(proxy: ProxyRole): readonly Method[] {
-  const { clusterStatus } = CoordinatorService;
-  return [
-    ...relayedMethods(proxy).filter(({ definition }) => definition.path !== clusterStatus.path),
-    unary(clusterStatus, (call, { local }) => proxy.cluster.status(call.timeoutMs, local)),
-  ];
-}
-
 function etcdMetrics(
   metrics: Metrics,
   { node, coordinator, describe }: RolesHere,
@@ -559,8 +508,8 @@ function etcdMetrics(
     syncs: node.meter.syncs,
     quotaBytes: () => node.current?.state.bounds.quotaBytes,
     facts: () => {
-      const lacksMajority =
-        coordinator !== undefined && coordinator.raft.status.leader === undefined;
+      const { id, group, leader } = coordinator.raft.status;
+      const lacksMajority = leader === undefined && isVoter(group, id);
       return {
         id: node.id,
         view: role.proxy.view,

@@ -1,47 +1,36 @@
-import { map, merge, NEVER, type Observable, of } from 'rxjs';
+import { map, merge, NEVER, type Observable } from 'rxjs';
+import type { HelloRequest } from '../../gen/keychaindb/v1/coordinator.js';
 import type { HealthCheck } from '../../net/http/health.js';
 import { isVoter } from '../../raft/group.js';
+import { isListedAs } from '../bootstrap/hello.js';
 import type { Intent } from '../bootstrap/intent.js';
-import { isListedWitness } from '../bootstrap/joining.js';
 import type { CoordinatorRole } from './coordinator.js';
 
-/** V1: what stands in the place of the node in a witness. */
+/** V1: the health of a witness. */
 export class WitnessRole {
-  readonly id: string;
   /** Emits at once, and whenever a check may have changed. Never completes. */
   readonly checks$: Observable<readonly HealthCheck[]>;
-  /** It joins until it has a vote, so it never looks for a free one later. */
-  readonly isFullMember = false;
-  readonly view = undefined;
-  readonly announced: readonly string[] = [];
-  readonly #own: Intent;
-  readonly #coordinator: CoordinatorRole | undefined;
+  readonly #hello: HelloRequest;
+  readonly #role: CoordinatorRole;
 
-  /** @param coordinator undefined: it has no vote yet */
-  constructor(own: Intent, coordinator: CoordinatorRole | undefined) {
-    this.id = own.id;
-    this.#own = own;
-    this.#coordinator = coordinator;
-    const changes$: Observable<unknown> = coordinator?.raft.status$ ?? of(0);
-    this.checks$ = merge(changes$, NEVER).pipe(map(this.checks));
+  constructor(hello: HelloRequest, role: CoordinatorRole) {
+    this.#hello = hello;
+    this.#role = role;
+    this.checks$ = merge(role.raft.status$, NEVER).pipe(map(this.checks));
   }
 
   /** Without a leader, its group and its view may be outdated. */
   readonly checks = (): readonly HealthCheck[] => {
-    const { id } = this;
-    const raft = this.#coordinator?.raft;
-    const hasVote =
-      raft !== undefined && !raft.state.removed && isVoter(raft.status.group, raft.id);
+    const { name } = this.#hello;
+    const { raft, coordinator } = this.#role;
+    const hasVote = !raft.state.removed && isVoter(raft.status.group, raft.id);
+    const isListed = isListedAs(coordinator.view, this.#hello);
     return [
-      { name: 'witness', failed: this.#isListed ? '' : `the view does not list the witness ${id}` },
-      { name: 'non_learner', failed: hasVote ? '' : `the witness ${id} has no vote` },
-      { name: 'leader', failed: raft?.status.leader ? '' : `${id} knows of no leader` },
+      { name: 'witness', failed: isListed ? '' : `the view does not list the witness ${name}` },
+      { name: 'non_learner', failed: hasVote ? '' : `the witness ${name} has no vote` },
+      { name: 'leader', failed: raft.status.leader ? '' : `${name} knows of no leader` },
     ];
   };
-
-  get #isListed(): boolean {
-    return isListedWitness(this.#own, this.#coordinator?.coordinator.view);
-  }
 }
 
 /** The answer to a client. */

@@ -6,7 +6,7 @@ import type { EventLog } from '../../log/event-log.js';
 import { damageOf, openLog } from '../../log/open-log.js';
 import type { Records } from '../../log/records.js';
 import { readDurable } from '../../raft/durable-record.js';
-import { isVoter } from '../../raft/group.js';
+import { isAlone } from '../../raft/group.js';
 import type { RaftHandle } from '../../raft/runtime.js';
 import type { DurableState } from '../../raft/state.js';
 import type { Host } from '../host.js';
@@ -37,16 +37,15 @@ export async function readVoteStore(folder: DataFolder, { fatal }: Host): Promis
   } catch (error) {
     await engine.close();
     const { message } = damageOf(error);
-    throw new KeychainError(
-      'CORRUPT',
-      engine.damage ?? `the store in ${dir} is damaged: ${message}`,
-    );
+    const { outgrownBy } = notes;
+    const why = engine.damage ?? `the store in ${dir} is damaged: ${message}`;
+    throw new KeychainError('CORRUPT', why, outgrownBy === undefined ? {} : { outgrownBy });
   }
 }
 
 /**
  * Checks the tables of a running coordinator, which reads them only at its start. With damage it exits, and its next start replaces
- * the store. A sole coordinator goes on from memory. Also deletes the damaged copy when the coordinator votes again.
+ * the store. A sole coordinator goes on from memory. Also deletes the damaged copy when the coordinator has caught up again.
  */
 export function watchCoordinatorStore(
   { engine, dir }: DataFolder,
@@ -54,8 +53,7 @@ export function watchCoordinatorStore(
   keeper: StoreKeeper,
   host: Host,
 ): Cancel {
-  const isHealthy = (): boolean =>
-    raft.status.leader !== undefined && isVoter(raft.appliedEntry.group, raft.id);
+  const isHealthy = (): boolean => raft.status.leader !== undefined && raft.status.isCaughtUp;
   const stopDropping = every(host.clock, healthyMsMin, () => {
     if (!isHealthy()) return;
     keeper
@@ -65,7 +63,7 @@ export function watchCoordinatorStore(
   const stopChecking = every(host.clock, checkMs, () => {
     engine.verify?.(everything).catch((error: Error) => {
       if (!isDamage(error)) return;
-      if (raft.status.group.members.length > 1 && isHealthy()) {
+      if (!isAlone(raft.status.group, raft.id) && isHealthy()) {
         host.fatal(
           new KeychainError(
             'CORRUPT',

@@ -88,22 +88,6 @@ export namespace LinkSymptom {
   export type FLAPS = typeof LinkSymptom.FLAPS;
 }
 
-export const ServerVote = {
-  UNSPECIFIED: 0,
-  /** AWAITED - Its server runs no coordinator, and takes a vote if one is free. */
-  AWAITED: 1,
-  /** HELD - Its server runs a coordinator. */
-  HELD: 2,
-} as const;
-
-export type ServerVote = typeof ServerVote[keyof typeof ServerVote];
-
-export namespace ServerVote {
-  export type UNSPECIFIED = typeof ServerVote.UNSPECIFIED;
-  export type AWAITED = typeof ServerVote.AWAITED;
-  export type HELD = typeof ServerVote.HELD;
-}
-
 export const Standing = {
   UNSPECIFIED: 0,
   /** CHECKING - The nodes check their stores. This node refuses the requests that depend on the part. */
@@ -234,7 +218,35 @@ export interface View {
     | boolean
     | undefined;
   /** Absent: nobody is kept out. From record level 5 on. */
-  readonly removed?: RemovedMembers | undefined;
+  readonly removed?:
+    | RemovedMembers
+    | undefined;
+  /** Absent among separate processes. From record level 6 on. */
+  readonly servers?: Servers | undefined;
+}
+
+/** Which data directory each server of the view is (S6). The Raft group follows this table. */
+export interface Servers {
+  readonly current: readonly ServerEntry[];
+  /** Oldest first. */
+  readonly retired: readonly RetiredServer[];
+}
+
+export interface ServerEntry {
+  /** The id of its node, or of the witness. */
+  readonly name: string;
+  /** Its id in Raft. Empty: the server has not started yet. */
+  readonly memberId: string;
+  /** Its number in etcd's API, in decimal, unless `MemberAdd` has given it one. */
+  readonly etcdId: string;
+}
+
+/** A data directory that was removed or replaced. Its member id never returns. */
+export interface RetiredServer {
+  readonly name: string;
+  readonly memberId: string;
+  /** The host:port from which an operator has removed it; empty: it was replaced. */
+  readonly address: string;
 }
 
 export interface RemovedMembers {
@@ -244,6 +256,7 @@ export interface RemovedMembers {
 
 /** An id that stays out until an operator adds it again (S5). */
 export interface RemovedMember {
+  /** Empty for a member of `MemberAdd` that never started: its address stays out. */
   readonly id: string;
   /** Its last host:port; empty: not known. */
   readonly address: string;
@@ -251,7 +264,7 @@ export interface RemovedMember {
   readonly coordinator?:
     | string
     | undefined;
-  /** The number that `MemberAdd` gave it. */
+  /** Its number in etcd's API. Absent: the hash of its id. */
   readonly etcdId?: string | undefined;
 }
 
@@ -433,14 +446,35 @@ export interface SetChainZonesRequest {
 export interface SetChainZonesResponse {
 }
 
-/** A witness sends this itself, also when its address or zone has changed. RemoveMember removes it. */
+/** Stored by the record levels 4 and 5. */
 export interface AddWitnessRequest {
   readonly id: string;
   readonly address: string;
   readonly zone?: string | undefined;
 }
 
-export interface AddWitnessResponse {
+export interface HelloRequest {
+  readonly memberId: string;
+  readonly name: string;
+  /** host:port for other servers. */
+  readonly address: string;
+  /** Set by a witness (V1). */
+  readonly witness?:
+    | Witness
+    | undefined;
+  /** It runs with --spare. */
+  readonly spare: boolean;
+  /** Its node has run in this cluster. */
+  readonly hasData: boolean;
+  /** The member id that the data directory had until it was retired; empty: none. */
+  readonly formerId: string;
+  /** Its flags do not name this cluster. It joins only if the view has its name at its address. */
+  readonly onlyReplaces: boolean;
+}
+
+export interface HelloResponse {
+  /** The member id is retired. The server may draw another one, and ask again. */
+  readonly isRetired: boolean;
 }
 
 /** For etcd's API. A repeated request changes nothing. */
@@ -453,7 +487,7 @@ export interface ChangeEtcdMemberRequest {
     readonly $case: "address";
     readonly value: string;
   } | //
-  /** Refused with MEMBER_BEHIND until its copy is current. Returns when it serves, and a free vote counts. */
+  /** Refused with MEMBER_BEHIND until its copy is current. Returns when it serves and votes. */
   { readonly $case: "promote"; readonly value: Nothing } | //
   /** Of a member that has not started. */
   { readonly $case: "withdraw"; readonly value: Nothing } | undefined;
@@ -858,7 +892,7 @@ export interface ClusterStatusResponse_MembersEntry {
 export interface CoordinatorStatus {
   readonly id: string;
   readonly address: string;
-  /** It gets the log and has no vote yet. */
+  /** It gets the log, and has no vote. */
   readonly learner: boolean;
   /** It was asked and answered; else only id, address and learner say something. */
   readonly answered: boolean;
@@ -886,6 +920,8 @@ export interface CoordinatorStatus {
     | undefined;
   /** The servers in its --cluster that have never joined. */
   readonly neverJoined: readonly string[];
+  /** Its id in Raft, if `id` is the name of its server. */
+  readonly memberId?: string | undefined;
 }
 
 export interface SnapshotClusterRequest {
@@ -976,8 +1012,8 @@ export interface NodeHeartbeat {
   readonly nonce?:
     | Uint8Array
     | undefined;
-  /** Absent: it is a separate node, or a server that has no vote and waits for none. */
-  readonly vote?: ServerVote | undefined;
+  /** Of its server. Absent: it is a separate node. */
+  readonly memberId?: string | undefined;
 }
 
 export interface JoinReport {
@@ -1055,7 +1091,21 @@ export interface RegistryCommand {
     { readonly $case: "addFounders"; readonly value: AddFounders }
     | { readonly $case: "promoteLearner"; readonly value: MemberName }
     | { readonly $case: "readmitMember"; readonly value: ReadmitMemberRequest }
+    | //
+    /** From here on, only in a log whose view has records >= 6. */
+    { readonly $case: "admitServer"; readonly value: AdmitServer }
     | undefined;
+}
+
+/** Adds, replaces or renames a server (S6). */
+export interface AdmitServer {
+  readonly hello:
+    | HelloRequest
+    | undefined;
+  /** As ChangeView's. */
+  readonly expectedEpoch: number;
+  /** The coordinator of the server of this name, also if the view lacks its member id; empty: there is none. */
+  readonly vote: string;
 }
 
 /** Orders the SERVING members by zone (V4). */
@@ -1064,7 +1114,7 @@ export interface SortChain {
   readonly expectedEpoch: number;
 }
 
-/** Sets View.of_servers. */
+/** Sets View.of_servers. Stored by the record levels 3 to 5. */
 export interface NoteServers {
 }
 
@@ -1452,6 +1502,7 @@ function createBaseView(): View {
     zones: undefined,
     hasManualOrder: undefined,
     removed: undefined,
+    servers: undefined,
   };
 }
 
@@ -1522,6 +1573,9 @@ export const View: MessageFns<View> = {
     }
     if (message.removed !== undefined) {
       RemovedMembers.encode(message.removed, writer.fork(282)).join();
+    }
+    if (message.servers !== undefined) {
+      Servers.encode(message.servers, writer.fork(290)).join();
     }
     return writer;
   },
@@ -1713,6 +1767,207 @@ export const View: MessageFns<View> = {
             }
 
             message.removed = RemovedMembers.decode(reader, reader.uint32());
+            continue;
+          }
+          case 36: {
+            if (tag !== 290) {
+              break;
+            }
+
+            message.servers = Servers.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseServers(): Servers {
+  return { current: [], retired: [] };
+}
+
+export const Servers: MessageFns<Servers> = {
+  encode(message: Servers, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.current) {
+      ServerEntry.encode(v!, writer.fork(10)).join();
+    }
+    for (const v of message.retired) {
+      RetiredServer.encode(v!, writer.fork(18)).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Servers {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseServers() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            reader.countItem(); message.current.push(ServerEntry.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            reader.countItem(); message.retired.push(RetiredServer.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseServerEntry(): ServerEntry {
+  return { name: "", memberId: "", etcdId: "" };
+}
+
+export const ServerEntry: MessageFns<ServerEntry> = {
+  encode(message: ServerEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== "") {
+      writer.string(10, message.name);
+    }
+    if (message.memberId !== "") {
+      writer.string(18, message.memberId);
+    }
+    if (message.etcdId !== "") {
+      writer.string(26, message.etcdId);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ServerEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseServerEntry() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.memberId = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.etcdId = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseRetiredServer(): RetiredServer {
+  return { name: "", memberId: "", address: "" };
+}
+
+export const RetiredServer: MessageFns<RetiredServer> = {
+  encode(message: RetiredServer, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== "") {
+      writer.string(10, message.name);
+    }
+    if (message.memberId !== "") {
+      writer.string(18, message.memberId);
+    }
+    if (message.address !== "") {
+      writer.string(26, message.address);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RetiredServer {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRetiredServer() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.memberId = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.address = reader.string();
             continue;
           }
         }
@@ -3499,16 +3754,49 @@ export const AddWitnessRequest: MessageFns<AddWitnessRequest> = {
   },
 };
 
-function createBaseAddWitnessResponse(): AddWitnessResponse {
-  return {};
+function createBaseHelloRequest(): HelloRequest {
+  return {
+    memberId: "",
+    name: "",
+    address: "",
+    witness: undefined,
+    spare: false,
+    hasData: false,
+    formerId: "",
+    onlyReplaces: false,
+  };
 }
 
-export const AddWitnessResponse: MessageFns<AddWitnessResponse> = {
-  encode(_: AddWitnessResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+export const HelloRequest: MessageFns<HelloRequest> = {
+  encode(message: HelloRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.memberId !== "") {
+      writer.string(10, message.memberId);
+    }
+    if (message.name !== "") {
+      writer.string(18, message.name);
+    }
+    if (message.address !== "") {
+      writer.string(26, message.address);
+    }
+    if (message.witness !== undefined) {
+      Witness.encode(message.witness, writer.fork(34)).join();
+    }
+    if (message.spare !== false) {
+      writer.bool(40, message.spare);
+    }
+    if (message.hasData !== false) {
+      writer.bool(48, message.hasData);
+    }
+    if (message.formerId !== "") {
+      writer.string(58, message.formerId);
+    }
+    if (message.onlyReplaces !== false) {
+      writer.bool(64, message.onlyReplaces);
+    }
     return writer;
   },
 
-  decode(input: BinaryReader | Uint8Array, length?: number): AddWitnessResponse {
+  decode(input: BinaryReader | Uint8Array, length?: number): HelloRequest {
     const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
     const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
     if (previousRecursionDepth >= 100) {
@@ -3517,10 +3805,120 @@ export const AddWitnessResponse: MessageFns<AddWitnessResponse> = {
     (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseAddWitnessResponse() as any;
+      const message = createBaseHelloRequest() as any;
       while (reader.pos < end) {
         const tag = reader.uint32();
         switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.memberId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.address = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.witness = Witness.decode(reader, reader.uint32());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.spare = reader.bool();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.hasData = reader.bool();
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.formerId = reader.string();
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.onlyReplaces = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseHelloResponse(): HelloResponse {
+  return { isRetired: false };
+}
+
+export const HelloResponse: MessageFns<HelloResponse> = {
+  encode(message: HelloResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.isRetired !== false) {
+      writer.bool(8, message.isRetired);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): HelloResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseHelloResponse() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.isRetired = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -6437,6 +6835,7 @@ function createBaseCoordinatorStatus(): CoordinatorStatus {
     copy: undefined,
     node: undefined,
     neverJoined: [],
+    memberId: undefined,
   };
 }
 
@@ -6492,6 +6891,9 @@ export const CoordinatorStatus: MessageFns<CoordinatorStatus> = {
     }
     for (const v of message.neverJoined) {
       writer.string(138, v!);
+    }
+    if (message.memberId !== undefined) {
+      writer.string(146, message.memberId);
     }
     return writer;
   },
@@ -6643,6 +7045,14 @@ export const CoordinatorStatus: MessageFns<CoordinatorStatus> = {
             }
 
             reader.countItem(); message.neverJoined.push(reader.string());
+            continue;
+          }
+          case 18: {
+            if (tag !== 146) {
+              break;
+            }
+
+            message.memberId = reader.string();
             continue;
           }
         }
@@ -6824,7 +7234,7 @@ function createBaseNodeHeartbeat(): NodeHeartbeat {
     clockCorrectionMs: undefined,
     store: undefined,
     nonce: undefined,
-    vote: undefined,
+    memberId: undefined,
   };
 }
 
@@ -6941,8 +7351,8 @@ export const NodeHeartbeat: MessageFns<NodeHeartbeat> = {
     if (message.nonce !== undefined) {
       writer.bytes(426, message.nonce);
     }
-    if (message.vote !== undefined) {
-      writer.int32(432, message.vote);
+    if (message.memberId !== undefined) {
+      writer.string(442, message.memberId);
     }
     return writer;
   },
@@ -7256,12 +7666,12 @@ export const NodeHeartbeat: MessageFns<NodeHeartbeat> = {
             message.nonce = reader.bytes();
             continue;
           }
-          case 54: {
-            if (tag !== 432) {
+          case 55: {
+            if (tag !== 442) {
               break;
             }
 
-            message.vote = reader.int32() as any;
+            message.memberId = reader.string();
             continue;
           }
         }
@@ -7585,6 +7995,9 @@ export const RegistryCommand: MessageFns<RegistryCommand> = {
       case "readmitMember":
         ReadmitMemberRequest.encode(message.command.value, writer.fork(178)).join();
         break;
+      case "admitServer":
+        AdmitServer.encode(message.command.value, writer.fork(186)).join();
+        break;
     }
     return writer;
   },
@@ -7779,6 +8192,82 @@ export const RegistryCommand: MessageFns<RegistryCommand> = {
             }
 
             message.command = { $case: "readmitMember", value: ReadmitMemberRequest.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 23: {
+            if (tag !== 186) {
+              break;
+            }
+
+            message.command = { $case: "admitServer", value: AdmitServer.decode(reader, reader.uint32()) };
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseAdmitServer(): AdmitServer {
+  return { hello: undefined, expectedEpoch: 0, vote: "" };
+}
+
+export const AdmitServer: MessageFns<AdmitServer> = {
+  encode(message: AdmitServer, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.hello !== undefined) {
+      HelloRequest.encode(message.hello, writer.fork(10)).join();
+    }
+    if (message.expectedEpoch !== 0) {
+      writer.uint64(16, message.expectedEpoch);
+    }
+    if (message.vote !== "") {
+      writer.string(26, message.vote);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AdmitServer {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAdmitServer() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.hello = HelloRequest.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.expectedEpoch = reader.uint64Number();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.vote = reader.string();
             continue;
           }
         }
@@ -9102,15 +9591,6 @@ export const CoordinatorService = {
       encoded(SetChainZonesResponse, value),
     responseDeserialize: (value: Buffer): SetChainZonesResponse => SetChainZonesResponse.decode(value),
   },
-  addWitness: {
-    path: "/keychaindb.v1.Coordinator/AddWitness" as const,
-    requestStream: false as const,
-    responseStream: false as const,
-    requestSerialize: (value: AddWitnessRequest): Buffer => encoded(AddWitnessRequest, value),
-    requestDeserialize: (value: Buffer): AddWitnessRequest => AddWitnessRequest.decode(value),
-    responseSerialize: (value: AddWitnessResponse): Buffer => encoded(AddWitnessResponse, value),
-    responseDeserialize: (value: Buffer): AddWitnessResponse => AddWitnessResponse.decode(value),
-  },
   changeEtcdMember: {
     path: "/keychaindb.v1.Coordinator/ChangeEtcdMember" as const,
     requestStream: false as const,
@@ -9203,6 +9683,16 @@ export const CoordinatorService = {
     responseSerialize: (value: CoordinatorPush): Buffer => encoded(CoordinatorPush, value),
     responseDeserialize: (value: Buffer): CoordinatorPush => CoordinatorPush.decode(value),
   },
+  /** Between our own processes: a server repeats this until the view has its member id. Refused with MEMBER_REMOVED if it must stay out. */
+  hello: {
+    path: "/keychaindb.v1.Coordinator/Hello" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: HelloRequest): Buffer => encoded(HelloRequest, value),
+    requestDeserialize: (value: Buffer): HelloRequest => HelloRequest.decode(value),
+    responseSerialize: (value: HelloResponse): Buffer => encoded(HelloResponse, value),
+    responseDeserialize: (value: Buffer): HelloResponse => HelloResponse.decode(value),
+  },
 } as const;
 
 export interface CoordinatorServer extends UntypedServiceImplementation {
@@ -9218,7 +9708,6 @@ export interface CoordinatorServer extends UntypedServiceImplementation {
   setChainLength: handleUnaryCall<SetChainLengthRequest, SetChainLengthResponse>;
   setMinCopies: handleUnaryCall<SetMinCopiesRequest, SetMinCopiesResponse>;
   setChainZones: handleUnaryCall<SetChainZonesRequest, SetChainZonesResponse>;
-  addWitness: handleUnaryCall<AddWitnessRequest, AddWitnessResponse>;
   changeEtcdMember: handleUnaryCall<ChangeEtcdMemberRequest, ChangeEtcdMemberResponse>;
   joinCluster: handleUnaryCall<JoinClusterRequest, JoinClusterResponse>;
   removeFromCluster: handleUnaryCall<RemoveFromClusterRequest, RemoveFromClusterResponse>;
@@ -9230,6 +9719,8 @@ export interface CoordinatorServer extends UntypedServiceImplementation {
   watchViews: handleServerStreamingCall<WatchViewsRequest, View>;
   /** Between our own processes: a node beats to every coordinator; views come back on the same stream. */
   heartbeat: handleBidiStreamingCall<NodeHeartbeat, CoordinatorPush>;
+  /** Between our own processes: a server repeats this until the view has its member id. Refused with MEMBER_REMOVED if it must stay out. */
+  hello: handleUnaryCall<HelloRequest, HelloResponse>;
 }
 
 export interface CoordinatorClient extends Client {
@@ -9399,21 +9890,6 @@ export interface CoordinatorClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: SetChainZonesResponse) => void,
   ): ClientUnaryCall;
-  addWitness(
-    request: AddWitnessRequest,
-    callback: (error: ServiceError | null, response: AddWitnessResponse) => void,
-  ): ClientUnaryCall;
-  addWitness(
-    request: AddWitnessRequest,
-    metadata: Metadata,
-    callback: (error: ServiceError | null, response: AddWitnessResponse) => void,
-  ): ClientUnaryCall;
-  addWitness(
-    request: AddWitnessRequest,
-    metadata: Metadata,
-    options: Partial<CallOptions>,
-    callback: (error: ServiceError | null, response: AddWitnessResponse) => void,
-  ): ClientUnaryCall;
   changeEtcdMember(
     request: ChangeEtcdMemberRequest,
     callback: (error: ServiceError | null, response: ChangeEtcdMemberResponse) => void,
@@ -9530,6 +10006,22 @@ export interface CoordinatorClient extends Client {
   heartbeat(): ClientDuplexStream<NodeHeartbeat, CoordinatorPush>;
   heartbeat(options: Partial<CallOptions>): ClientDuplexStream<NodeHeartbeat, CoordinatorPush>;
   heartbeat(metadata: Metadata, options?: Partial<CallOptions>): ClientDuplexStream<NodeHeartbeat, CoordinatorPush>;
+  /** Between our own processes: a server repeats this until the view has its member id. Refused with MEMBER_REMOVED if it must stay out. */
+  hello(
+    request: HelloRequest,
+    callback: (error: ServiceError | null, response: HelloResponse) => void,
+  ): ClientUnaryCall;
+  hello(
+    request: HelloRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: HelloResponse) => void,
+  ): ClientUnaryCall;
+  hello(
+    request: HelloRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: HelloResponse) => void,
+  ): ClientUnaryCall;
 }
 
 export const CoordinatorClient = makeGenericClientConstructor(

@@ -56,18 +56,11 @@ export interface MeetResponse {
   readonly records?: number | undefined;
 }
 
-export interface ProbeAddressRequest {
-  /** host:port. */
-  readonly address: string;
-}
-
-export interface ProbeAddressResponse {
-  readonly isReachable: boolean;
-}
-
 export interface PrepareRecordsRequest {
   /** As View.records. */
   readonly records: number;
+  /** The coordinator only says whether it reads them. */
+  readonly dryRun?: boolean | undefined;
 }
 
 /** The coordinator reads records of this level, and no older program opens its folder any more. */
@@ -94,6 +87,8 @@ export interface RaftMessage {
     | undefined;
   /** host:port at which the sender is reached: a member that has just joined knows nobody. */
   readonly address: string;
+  /** Set by the only voter of a group: the entry since which it is that. */
+  readonly aloneSince?: EntryId | undefined;
 }
 
 export interface VoteRequest {
@@ -174,14 +169,15 @@ export interface Proposal {
   readonly change: GroupChange | undefined;
 }
 
-/** What an operator asks of the group; learners are promoted by the leader. */
 export interface GroupChange {
   readonly change: { readonly $case: "add"; readonly value: GroupMember } | {
     readonly $case: "remove";
     readonly value: string;
   } | //
   /** To this member; empty: to the one with the longest log. */
-  { readonly $case: "transfer"; readonly value: string } | undefined;
+  { readonly $case: "transfer"; readonly value: string } | //
+  /** Gives this learner its vote. */
+  { readonly $case: "promote"; readonly value: string } | undefined;
 }
 
 export interface ProposalResult {
@@ -429,106 +425,17 @@ export const MeetResponse: MessageFns<MeetResponse> = {
   },
 };
 
-function createBaseProbeAddressRequest(): ProbeAddressRequest {
-  return { address: "" };
-}
-
-export const ProbeAddressRequest: MessageFns<ProbeAddressRequest> = {
-  encode(message: ProbeAddressRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.address !== "") {
-      writer.string(10, message.address);
-    }
-    return writer;
-  },
-
-  decode(input: BinaryReader | Uint8Array, length?: number): ProbeAddressRequest {
-    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
-    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
-    if (previousRecursionDepth >= 100) {
-      throw new globalThis.Error("protobuf decode recursion limit exceeded");
-    }
-    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
-    try {
-      const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseProbeAddressRequest() as any;
-      while (reader.pos < end) {
-        const tag = reader.uint32();
-        switch (tag >>> 3) {
-          case 1: {
-            if (tag !== 10) {
-              break;
-            }
-
-            message.address = reader.string();
-            continue;
-          }
-        }
-        if ((tag & 7) === 4 || tag === 0) {
-          break;
-        }
-        reader.skip(tag & 7);
-      }
-      return message;
-    } finally {
-      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
-    }
-  },
-};
-
-function createBaseProbeAddressResponse(): ProbeAddressResponse {
-  return { isReachable: false };
-}
-
-export const ProbeAddressResponse: MessageFns<ProbeAddressResponse> = {
-  encode(message: ProbeAddressResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.isReachable !== false) {
-      writer.bool(8, message.isReachable);
-    }
-    return writer;
-  },
-
-  decode(input: BinaryReader | Uint8Array, length?: number): ProbeAddressResponse {
-    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
-    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
-    if (previousRecursionDepth >= 100) {
-      throw new globalThis.Error("protobuf decode recursion limit exceeded");
-    }
-    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
-    try {
-      const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseProbeAddressResponse() as any;
-      while (reader.pos < end) {
-        const tag = reader.uint32();
-        switch (tag >>> 3) {
-          case 1: {
-            if (tag !== 8) {
-              break;
-            }
-
-            message.isReachable = reader.bool();
-            continue;
-          }
-        }
-        if ((tag & 7) === 4 || tag === 0) {
-          break;
-        }
-        reader.skip(tag & 7);
-      }
-      return message;
-    } finally {
-      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
-    }
-  },
-};
-
 function createBasePrepareRecordsRequest(): PrepareRecordsRequest {
-  return { records: 0 };
+  return { records: 0, dryRun: undefined };
 }
 
 export const PrepareRecordsRequest: MessageFns<PrepareRecordsRequest> = {
   encode(message: PrepareRecordsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.records !== 0) {
       writer.uint32(8, message.records);
+    }
+    if (message.dryRun !== undefined) {
+      writer.bool(16, message.dryRun);
     }
     return writer;
   },
@@ -552,6 +459,14 @@ export const PrepareRecordsRequest: MessageFns<PrepareRecordsRequest> = {
             }
 
             message.records = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.dryRun = reader.bool();
             continue;
           }
         }
@@ -603,7 +518,15 @@ export const PrepareRecordsResponse: MessageFns<PrepareRecordsResponse> = {
 };
 
 function createBaseRaftMessage(): RaftMessage {
-  return { from: "", to: "", term: 0, clusterId: noBytes, message: undefined, address: "" };
+  return {
+    from: "",
+    to: "",
+    term: 0,
+    clusterId: noBytes,
+    message: undefined,
+    address: "",
+    aloneSince: undefined,
+  };
 }
 
 export const RaftMessage: MessageFns<RaftMessage> = {
@@ -657,6 +580,9 @@ export const RaftMessage: MessageFns<RaftMessage> = {
     }
     if (message.address !== "") {
       writer.string(90, message.address);
+    }
+    if (message.aloneSince !== undefined) {
+      EntryId.encode(message.aloneSince, writer.fork(138)).join();
     }
     return writer;
   },
@@ -800,6 +726,14 @@ export const RaftMessage: MessageFns<RaftMessage> = {
             }
 
             message.address = reader.string();
+            continue;
+          }
+          case 17: {
+            if (tag !== 138) {
+              break;
+            }
+
+            message.aloneSince = EntryId.decode(reader, reader.uint32());
             continue;
           }
         }
@@ -1489,6 +1423,9 @@ export const GroupChange: MessageFns<GroupChange> = {
       case "transfer":
         writer.string(26, message.change.value);
         break;
+      case "promote":
+        writer.string(34, message.change.value);
+        break;
     }
     return writer;
   },
@@ -1528,6 +1465,14 @@ export const GroupChange: MessageFns<GroupChange> = {
             }
 
             message.change = { $case: "transfer", value: reader.string() };
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.change = { $case: "promote", value: reader.string() };
             continue;
           }
         }
@@ -1624,7 +1569,7 @@ export const ProposalResult: MessageFns<ProposalResult> = {
 
 export type RaftService = typeof RaftService;
 export const RaftService = {
-  /** Every coordinator dials every other; the dialer talks. */
+  /** Voters dial each other, and the leader and a learner dial each other; the dialer talks. */
   messages: {
     path: "/keychaindb.v1.Raft/Messages" as const,
     requestStream: true as const,
@@ -1646,17 +1591,6 @@ export const RaftService = {
       encoded(PrepareRecordsResponse, value),
     responseDeserialize: (value: Buffer): PrepareRecordsResponse => PrepareRecordsResponse.decode(value),
   },
-  /** A server that is about to join asks whether the coordinator can connect to it. */
-  probeAddress: {
-    path: "/keychaindb.v1.Raft/ProbeAddress" as const,
-    requestStream: false as const,
-    responseStream: false as const,
-    requestSerialize: (value: ProbeAddressRequest): Buffer => encoded(ProbeAddressRequest, value),
-    requestDeserialize: (value: Buffer): ProbeAddressRequest => ProbeAddressRequest.decode(value),
-    responseSerialize: (value: ProbeAddressResponse): Buffer =>
-      encoded(ProbeAddressResponse, value),
-    responseDeserialize: (value: Buffer): ProbeAddressResponse => ProbeAddressResponse.decode(value),
-  },
   /** An empty server asks each server that --cluster names (R35). */
   meet: {
     path: "/keychaindb.v1.Raft/Meet" as const,
@@ -1670,18 +1604,16 @@ export const RaftService = {
 } as const;
 
 export interface RaftServer extends UntypedServiceImplementation {
-  /** Every coordinator dials every other; the dialer talks. */
+  /** Voters dial each other, and the leader and a learner dial each other; the dialer talks. */
   messages: handleBidiStreamingCall<RaftMessage, RaftMessage>;
   /** The leader asks every other coordinator before records of a new level come into their log. */
   prepareRecords: handleUnaryCall<PrepareRecordsRequest, PrepareRecordsResponse>;
-  /** A server that is about to join asks whether the coordinator can connect to it. */
-  probeAddress: handleUnaryCall<ProbeAddressRequest, ProbeAddressResponse>;
   /** An empty server asks each server that --cluster names (R35). */
   meet: handleUnaryCall<MeetRequest, MeetResponse>;
 }
 
 export interface RaftClient extends Client {
-  /** Every coordinator dials every other; the dialer talks. */
+  /** Voters dial each other, and the leader and a learner dial each other; the dialer talks. */
   messages(): ClientDuplexStream<RaftMessage, RaftMessage>;
   messages(options: Partial<CallOptions>): ClientDuplexStream<RaftMessage, RaftMessage>;
   messages(metadata: Metadata, options?: Partial<CallOptions>): ClientDuplexStream<RaftMessage, RaftMessage>;
@@ -1700,22 +1632,6 @@ export interface RaftClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: PrepareRecordsResponse) => void,
-  ): ClientUnaryCall;
-  /** A server that is about to join asks whether the coordinator can connect to it. */
-  probeAddress(
-    request: ProbeAddressRequest,
-    callback: (error: ServiceError | null, response: ProbeAddressResponse) => void,
-  ): ClientUnaryCall;
-  probeAddress(
-    request: ProbeAddressRequest,
-    metadata: Metadata,
-    callback: (error: ServiceError | null, response: ProbeAddressResponse) => void,
-  ): ClientUnaryCall;
-  probeAddress(
-    request: ProbeAddressRequest,
-    metadata: Metadata,
-    options: Partial<CallOptions>,
-    callback: (error: ServiceError | null, response: ProbeAddressResponse) => void,
   ): ClientUnaryCall;
   /** An empty server asks each server that --cluster names (R35). */
   meet(request: MeetRequest, callback: (error: ServiceError | null, response: MeetResponse) => void): ClientUnaryCall;

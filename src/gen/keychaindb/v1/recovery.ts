@@ -96,7 +96,11 @@ export interface Succession {
   /** host:port of servers of the successor. */
   readonly addresses: readonly string[];
   /** Only at the server that founds the successor: its group. */
-  readonly group: RaftGroup | undefined;
+  readonly group:
+    | RaftGroup
+    | undefined;
+  /** The member id that the successor has reserved for this server; absent: it draws one. */
+  readonly memberId?: string | undefined;
 }
 
 function createBaseSurveyRequest(): SurveyRequest {
@@ -589,7 +593,7 @@ export const RecoveryPlan: MessageFns<RecoveryPlan> = {
 };
 
 function createBaseSuccession(): Succession {
-  return { view: undefined, addresses: [], group: undefined };
+  return { view: undefined, addresses: [], group: undefined, memberId: undefined };
 }
 
 export const Succession: MessageFns<Succession> = {
@@ -602,6 +606,9 @@ export const Succession: MessageFns<Succession> = {
     }
     if (message.group !== undefined) {
       RaftGroup.encode(message.group, writer.fork(26)).join();
+    }
+    if (message.memberId !== undefined) {
+      writer.string(34, message.memberId);
     }
     return writer;
   },
@@ -641,6 +648,14 @@ export const Succession: MessageFns<Succession> = {
             }
 
             message.group = RaftGroup.decode(reader, reader.uint32());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.memberId = reader.string();
             continue;
           }
         }

@@ -1,0 +1,42 @@
+import type { EntryId } from '../gen/keychaindb/v1/log.js';
+import type { RaftMessage } from '../gen/keychaindb/v1/raft.js';
+import { isAlone, votersOf } from './group.js';
+import { currentGroup, isUpToDate, type RaftState, sponsorOf } from './state.js';
+
+/*
+ * A copy of a directory from the time when its member was the only voter needs nobody's vote, so no leader ever checks it (decision 18).
+ * Only the members that have got their votes since can show that it is old.
+ *
+ * A lone voter makes every later entry itself, and sends none before its own disk has it. So its log has the promotion of every member
+ * that has become a voter since. If such a voter exists and the log lacks it, the log is an older copy. Every member that has the promotion then
+ * ignores the copy, which would otherwise cut committed entries. The copy gives up at the first message of the voter.
+ */
+
+/**
+ * The entry since which this member is the only voter, or the oldest that the log still knows; undefined if there are other voters.
+ * A later change of a learner or of an address must not move it: a copy makes such changes in a term that the real voters may never reach.
+ */
+export function aloneSince({ id, durable }: RaftState): EntryId | undefined {
+  // A member that its sponsor refills passes through the groups of its own past.
+  if (sponsorOf(durable) !== undefined) return undefined;
+  const { groups, log } = durable;
+  const first = groups[groups.findLastIndex(({ group }) => !isAlone(group, id)) + 1];
+  return first && log.at(Math.max(first.index, log.base.index));
+}
+
+/** Does this log have a second voter from after the sender, by its own word, has become the only one? */
+export function isFromOlderCopy({ durable }: RaftState, message: RaftMessage): boolean {
+  if (message.aloneSince === undefined) return false;
+  const hasOtherVoter = votersOf(currentGroup(durable).group).some((id) => id !== message.from);
+  return hasOtherVoter && isUpToDate(durable.log.last, message.aloneSince);
+}
+
+/** Has the sender got its vote after this member, by its own log, has become the only voter? */
+export function provesOlderCopy(state: RaftState, { from, term, message }: RaftMessage): boolean {
+  const since = aloneSince(state);
+  if (since === undefined || currentGroup(state.durable).group.removed.includes(from)) return false;
+  // Its promotion comes after `since`. So the empty log of a stranger proves nothing.
+  if (message?.$case === 'voteRequest') return !isUpToDate(since, message.value.last ?? since);
+  const isLeaders = message?.$case === 'appendRequest' || message?.$case === 'snapshotRequest';
+  return isLeaders && term >= since.generation;
+}
