@@ -133,7 +133,7 @@ function zoneAdvice(view: View, situation: Situation): readonly Problem[] {
   const last = shared.findLast(({ spare }) => !spare);
   if (free?.zone === undefined || last === undefined) return [];
   const message = `${shared.map(({ id }) => id).join(' and ')} share zone ${last.zone}, and no member is in zone ${free.zone}, where spare ${free.id} is`;
-  // A spare that steps in would not bring the coordinator that leaves with the member.
+  // A spare that steps in would not bring the vote that leaves with the member.
   const move = hasServers(situation)
     ? irreversible(
         `stop ${last.id}, and start it in that zone with an empty --data-dir`,

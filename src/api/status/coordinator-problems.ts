@@ -93,14 +93,6 @@ function groupProblems(situation: Situation): readonly Problem[] {
     ];
   }
   if (coordinators.length > 2) return [];
-  const voteless = situation.participants.flatMap(({ member, isServer, coordinator }) =>
-    isServer && coordinator === undefined && !member.spare && holdsPlace(member) ? member.id : [],
-  );
-  if (voteless.length > 0) {
-    const message = `no coordinator runs in ${voteless.join(', ')}, and fewer than three tolerate no failure`;
-    const text = `a server takes a free vote by itself: if this lasts, read the log of ${voteless.join(', ')}`;
-    return [persistent('coordinators-few', '', message, [step(text)])];
-  }
   // Serving spares look like a cluster that tolerates a failure, but they have no vote.
   const looksSafe =
     hasServers(situation) &&
@@ -113,7 +105,9 @@ function groupProblems(situation: Situation): readonly Problem[] {
   const length = situation.chain.view?.length ?? 0;
   const add = addition('coordinator', situation);
   const isSpareNext = hasServers(situation) && length > 0 && length <= coordinators.length;
-  const first = isSpareNext ? 'raise `chain length`, since a spare runs no coordinator; then ' : '';
+  const first = isSpareNext
+    ? 'raise `chain length`, since a server that joins a full chain gets no vote; then '
+    : '';
   return [persistent('coordinators-few', '', message, [{ ...add, text: first + add.text }])];
 }
 

@@ -18,6 +18,8 @@ export interface CopiesReport {
   readonly minimum: number;
   /** Any one of these may be stopped now: enough intact copies and a quorum would be left. */
   readonly mayStop: readonly string[];
+  /** How many more servers may fail, whichever they are, before the quorum or the minimum is lost. */
+  readonly survives: number;
 }
 
 export function copiesReport(situation: Situation): CopiesReport {
@@ -40,7 +42,12 @@ export function copiesReport(situation: Situation): CopiesReport {
   const ids = new Set(mayStop.map(({ member }) => member.id));
   const [witness, vote] = [chain.view?.witness, witnessVote(situation)];
   if (witness && vote?.answered && keepsQuorum(vote)) ids.add(witness.id);
-  return { count: copies.length, minimum, mayStop: [...ids].sort() };
+  const quorum = (voters.length >> 1) + 1;
+  const spareVotes = voters.filter(({ answered }) => answered).length - quorum;
+  const survives = hasMajority(situation)
+    ? Math.max(0, Math.min(spareVotes, holders.length - minimum))
+    : 0;
+  return { count: copies.length, minimum, mayStop: [...ids].sort(), survives };
 }
 
 /** V3: it joins before a member stops. */

@@ -11,7 +11,7 @@ import {
 
 /*
  * The cluster registers nodes and coordinators, and operators run servers. A node and a coordinator are one server if they have the
- * same address. Their ids may differ: a replaced server has a coordinator with a new id.
+ * same address. The status of the group lists only the coordinators that vote, or are about to.
  */
 
 /** A member of the chain, with all that is known about its process. */
@@ -21,7 +21,7 @@ export interface Participant {
   readonly heard: NodeStatus | undefined;
   /** A process that runs under the id of a last serving member, but with another store than the chain waits for. */
   readonly substitute: NodeStatus | undefined;
-  /** The coordinator in the same process. Only the first servers have one. */
+  /** The coordinator in the same process; undefined for a separate node, a replica and a learner. */
   readonly coordinator: CoordinatorStatus | undefined;
   readonly isServer: boolean;
   /** The process is gone, though it may not be evicted yet. */

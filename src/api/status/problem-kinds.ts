@@ -36,7 +36,7 @@ const rows = {
   },
   'coordinators-few': {
     severity: 'unhealthy',
-    meaning: 'There are fewer than three coordinators, so one failure loses the quorum.',
+    meaning: 'Fewer than three coordinators vote, so one failure loses the quorum.',
   },
   'no-chain': {
     severity: 'unhealthy',
@@ -90,8 +90,7 @@ const rows = {
   },
   'node-missing': {
     severity: 'unhealthy',
-    meaning:
-      'A server votes in Raft, but is not in the chain; or `--cluster` names a server that has never joined.',
+    meaning: '`--cluster` names a server that has never joined.',
   },
   'replica-behind': {
     severity: 'unhealthy',
@@ -263,6 +262,11 @@ const rows = {
   'minimum-low': {
     severity: 'advice',
     meaning: '`chain min-copies` is below the default, so the loss of a minority can lose writes.',
+  },
+  'zone-critical': {
+    severity: 'advice',
+    meaning:
+      'The servers that vote are in several zones, but the loss of one zone would cost the quorum or the minimum of copies.',
   },
   'zone-shared': {
     severity: 'advice',

@@ -1,14 +1,7 @@
 import { heapFullShare } from '../../base/process-usage.js';
 import type { NodeStatus } from '../../gen/keychaindb/v1/coordinator.js';
 import { silentMsMax } from './participants.js';
-import {
-  clientCommand,
-  mebibytes,
-  type Problem,
-  persistent,
-  type Situation,
-  step,
-} from './problems.js';
+import { mebibytes, type Problem, persistent, type Situation, step } from './problems.js';
 
 /* Faults of single processes that leave the chain serving today, and would make the next failure or restart an outage. */
 
@@ -24,7 +17,6 @@ export function processProblems(situation: Situation): readonly Problem[] {
     ...runningNodes(situation).flatMap((node) =>
       checks.flatMap((check) => check(node, situation) ?? []),
     ),
-    ...missingNodes(situation),
     ...missingServers(situation),
   ];
 }
@@ -113,18 +105,6 @@ function heapProblem({ id, health }: NodeStatus): Problem | undefined {
     ),
     step('or delete keys, and then compact the history'),
   ]);
-}
-
-/** A server that votes and holds no copy looks like redundancy, and is none. */
-function missingNodes(situation: Situation): readonly Problem[] {
-  const { cluster, participants } = situation;
-  return cluster.coordinators.flatMap(({ node, address, learner }) => {
-    if (node === undefined || learner || participants.some(({ member }) => member.id === node))
-      return [];
-    const add = clientCommand(situation, ['chain', 'add'], [node, address]);
-    const message = `server ${node} votes, but is no member of the chain and holds no copy`;
-    return persistent('node-missing', node, message, [step('add it', add)]);
-  });
 }
 
 export function versionProblems({ chain }: Situation): readonly Problem[] {

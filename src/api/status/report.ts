@@ -25,6 +25,7 @@ import { disputeProblems } from './store-problems.js';
 import { storedProblem } from './stored.js';
 import { strangerAdvice, strangerProblems } from './strangers.js';
 import { witnessProblems } from './witness.js';
+import { zoneLossAdvice } from './zone-loss.js';
 
 /** The overview for an operator: `keychaindb status -o json` and GET /v1/status (docs/cli.md). */
 export interface StatusReport {
@@ -69,7 +70,10 @@ export interface EvictionRow {
 export type { NodeRow };
 
 export interface CoordinatorRow {
+  /** The name of its server, or the id of a separate coordinator. */
   readonly id: string;
+  /** Its id in Raft. A server gets a new one with a new data directory. */
+  readonly memberId: string;
   readonly address: string;
   readonly learner: boolean;
   readonly answered: boolean;
@@ -95,7 +99,7 @@ export interface ServerRow {
   /** Its role in the chain, as in `NodeRow`; or witness. */
   readonly role: string;
   readonly zone: string;
-  /** The id of its coordinator; '' if it runs none. */
+  /** The id of its row in `coordinators`; '' if it has no vote. */
   readonly coordinator: string;
   readonly version: string;
 }
@@ -162,6 +166,7 @@ function problemsIn(situation: Situation): readonly Problem[] {
     ...archiveProblems(situation),
     ...minimumAdvice(situation),
     ...lengthAdvice(situation),
+    ...zoneLossAdvice(situation),
     ...strangerAdvice(situation),
   ]);
 }
@@ -200,9 +205,9 @@ function stateOf({ member, isDown, substitute }: Participant): string {
 }
 
 export function coordinatorRow(c: CoordinatorStatus): CoordinatorRow {
-  const { id, address, learner, answered, role, leader, version } = c;
+  const { id, memberId = id, address, learner, answered, role, leader, version } = c;
   return {
-    ...{ id, address, learner, answered, role, leader, version },
+    ...{ id, memberId, address, learner, answered, role, leader, version },
     ...{ term: String(c.term), commit: String(c.commit), applied: String(c.applied) },
     ...{ last: String(c.last), first: String(c.first) },
     ...{ snapshot: String(c.snapshot), lag: String(c.lag) },
