@@ -23,6 +23,7 @@ export const layouts = {
   '3': { members: ['a', 'b', 'c'], minCopies: 2 },
   '5': { members: ['a', 'b', 'c', 'a', 'b'], minCopies: 3 },
   '5-length-3': { members: ['a', 'b', 'c', 'a', 'b'], length: 3, minCopies: 3 },
+  '3+3+1': { members: ['a', 'b', 'a', 'b', 'a', 'b', 'c'], minCopies: 4 },
   '2+witness': { members: ['a', 'b'], witness: 'c', minCopies: 2 },
   '2+witness-one-copy': { members: ['a', 'b'], witness: 'c', minCopies: 1, setsMinimum: true },
   '2+2+witness': { members: ['a', 'b', 'a', 'b'], witness: 'c', minCopies: 2 },

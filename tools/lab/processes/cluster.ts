@@ -19,8 +19,8 @@ import {
   type View,
 } from '../../../src/client/client.js';
 import { MemberState } from '../../../src/gen/keychaindb/v1/coordinator.js';
+import { votersMax } from '../../../src/model/servers.js';
 import { freeAddresses } from '../../../src/net/socket/free-ports.js';
-import { coordinatorsMax } from '../../../src/server/bootstrap/intent.js';
 import { until } from '../base/until.js';
 import {
   etcdCommand,
@@ -334,14 +334,13 @@ export class Lab {
 
   /**
    * The processes with a role. A server is shown as its coordinator or its node: at its address for the other servers, with
-   * the folder of the role. Only the first servers run a coordinator, and a witness runs nothing else.
+   * the folder of the role. Only the first servers count as coordinators, since no later one votes. A witness has no other role.
    */
   of(role: LabProcess['role']): readonly LabProcess[] {
     const servers = this.#processes.filter((process_) => process_.role === 'server');
     const hasRole = ({ flags }: LabProcess): boolean =>
       role === 'server' || flags?.includes('--witness') !== true;
-    const counted =
-      role === 'coordinator' ? servers.slice(0, coordinatorsMax) : servers.filter(hasRole);
+    const counted = role === 'coordinator' ? servers.slice(0, votersMax) : servers.filter(hasRole);
     const isForPeers = role === 'coordinator' || role === 'node';
     return [
       ...this.#processes.filter((process_) => process_.role === role && role !== 'server'),

@@ -10,6 +10,7 @@ import {
   Group,
   heartbeatMs,
   type Member,
+  promoting,
   removing,
   transferring,
 } from './group.js';
@@ -322,7 +323,10 @@ export const bugs: readonly Bug[] = [
       );
       // m3 gets its vote while the newest messages to m3 are lost, so it believes that it has no vote.
       const m3 = group.start('m3');
+      group.replicas.add('m3');
       m1.change(2, adding('m3'));
+      group.settle();
+      m1.change(3, promoting('m3'));
       for (let turn = 0; turn < 100; turn += 1) {
         for (const member of group.members) member.sync();
         const message = group.messages.shift();
@@ -571,7 +575,7 @@ export const bugs: readonly Bug[] = [
       const m2 = group.member('m2');
       // The entry that removes m1 is in its log alone when it loses its leadership.
       m1.change(1, removing('m1'));
-      for (let turn = 0; turn < 20 && m1.state.removal !== undefined; turn += 1) {
+      for (let turn = 0; turn < 20 && m1.state.voterChange !== undefined; turn += 1) {
         for (const message of group.messages.splice(0)) group.deliver(message);
         for (const member of group.members) member.sync();
       }

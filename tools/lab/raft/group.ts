@@ -12,6 +12,7 @@ import {
   step,
 } from '../../../src/raft/core.js';
 import { isBlank } from '../../../src/raft/durable-record.js';
+import { isAnswering } from '../../../src/raft/election.js';
 import { groupOf, isSeen, votersOf } from '../../../src/raft/group.js';
 import type { Moment, RaftEffect, RaftInput } from '../../../src/raft/inputs.js';
 import {
@@ -31,6 +32,8 @@ export const heartbeatMs = 20;
 
 /** Snapshots are taken only when a test says so. */
 const never = 1_000_000;
+/** No test uses this token. */
+const promotionToken = -100;
 
 interface Writing {
   readonly id: number;
@@ -280,6 +283,7 @@ export class Member {
         this.isRemoved = true;
         return;
       case 'forgot':
+      case 'outgrown':
         this.#group.forgot(this.id);
         this.hasForgotten = true;
         this.crash();
@@ -324,6 +328,8 @@ export class Group {
   readonly isFirstStart: boolean;
   /** "from>to" */
   readonly cut = new Set<string>();
+  /** The learners that `settle` does not promote, like the replicas of a cluster. */
+  readonly replicas = new Set<string>();
   readonly #committed: string[] = [];
   readonly #spec = new RaftSpec();
   /** The number of committed entries when a read was asked for, by reader and token. */
@@ -367,8 +373,21 @@ export class Group {
     this.members.find(({ id }) => id === message.to)?.receive(message);
   }
 
-  /** Syncs and delivers until nothing is on its way. */
+  /** Syncs and delivers until nothing is on its way, and promotes the learners that answer. */
   settle(): void {
+    this.#drain();
+    const { leader } = this;
+    if (leader === undefined) return;
+    // Raft promotes nobody by itself. In a cluster the coordinator of the leader asks for it.
+    for (const member of this.membersOf(leader.id)) {
+      if (!member.learner || this.replicas.has(member.id)) continue;
+      if (!isAnswering(leader.state, member, this.now)) continue;
+      leader.change(promotionToken, promoting(member.id));
+      this.#drain();
+    }
+  }
+
+  #drain(): void {
     for (let round = 0; round < 200; round += 1) {
       for (const member of this.members) member.sync();
       const messages = this.messages;
@@ -462,6 +481,10 @@ export function addressOf(id: string): string {
 /** The change that adds a member. */
 export function adding(id: string): NonNullable<GroupChange['change']> {
   return { $case: 'add', value: { id, address: addressOf(id), learner: true, seen: false } };
+}
+
+export function promoting(id: string): NonNullable<GroupChange['change']> {
+  return { $case: 'promote', value: id };
 }
 
 export function removing(id: string): NonNullable<GroupChange['change']> {

@@ -1,5 +1,5 @@
 import type { LogBlock } from '../../../src/log/event-log.js';
-import { groupIn, isMajority, isVoter } from '../../../src/raft/group.js';
+import { groupIn, isAlone, isMajority, isVoter } from '../../../src/raft/group.js';
 import type { DurableState, RaftState } from '../../../src/raft/state.js';
 import { check } from '../base/check.js';
 
@@ -59,7 +59,7 @@ export class RaftSpec {
       const known = this.#knownOf(seen.id, seen.state);
       this.#monotone(seen.id, known);
       if (seen.disk !== undefined) this.#votesOnce(seen.id, seen.disk());
-      this.#logMatching(seen.id, known);
+      this.#logMatching(seen.id, known, members);
       this.#stateMachineSafety(seen, known, members);
       if (seen.state.role === 'leader') this.#leader(seen.id, known, members);
     }
@@ -117,7 +117,7 @@ export class RaftSpec {
   }
 
   /** LogMatching: entries of one index and term are the same, and so are all before them. */
-  #logMatching(id: string, known: Known): void {
+  #logMatching(id: string, known: Known, members: readonly Seen[]): void {
     const { log } = known.state.durable;
     for (let { index } = log.last; index > log.base.index; index -= 1) {
       const [block] = log.between(index, index);
@@ -144,6 +144,7 @@ export class RaftSpec {
         { id, index },
       );
       this.#oneChange(id, known.state, block);
+      this.#loneVoterFirst(id, known.state, block, members);
     }
   }
 
@@ -157,6 +158,22 @@ export class RaftSpec {
     const ids = new Set([...before.members, ...after.members].map((m) => m.id));
     const changed = [...ids].filter((other) => isVoter(before, other) !== isVoter(after, other));
     check(changed.length <= 1, 'raft: one change', 'one voter more or less', { id, changed });
+  }
+
+  /** lone-voter.ts: no other log has the promotion of a second voter before the disk of the first has it. */
+  #loneVoterFirst(id: string, state: RaftState, block: LogBlock, members: readonly Seen[]): void {
+    const { index, generation } = block.end;
+    const after = groupIn(block);
+    const before = state.durable.groups.findLast((each) => each.index < index)?.group;
+    if (after === undefined || before === undefined) return;
+    const lone = members.find((m) => m.id !== id && isAlone(before, m.id) && !isAlone(after, m.id));
+    const log = lone === undefined || this.#lost.has(lone.id) ? undefined : lone.disk?.().log;
+    check(
+      log === undefined || log.base.index >= index || log.termAt(index) === generation,
+      'raft: lone voter',
+      'a lone voter sends a promotion only from its disk',
+      { id, index, lone: lone?.id },
+    );
   }
 
   /** StateMachineSafety: one entry is committed at an index. CommittedIsDurable: the entry is on a majority of disks. */

@@ -1,5 +1,5 @@
 import { SeededRandom } from '../base/seeded-random.js';
-import { adding, Group, type Member, removing, transferring } from './group.js';
+import { adding, Group, type Member, promoting, removing, transferring } from './group.js';
 
 const steps = 400;
 
@@ -20,6 +20,7 @@ interface Mix {
   readonly slowSync: number;
   /** A member is added or removed. */
   readonly change: number;
+  readonly promote: number;
   /** Leadership is handed over. */
   readonly transfer: number;
   readonly read: number;
@@ -43,6 +44,7 @@ function mixOf(random: SeededRandom): Mix {
     flow: random.chance(0.5) ? random.between(0, 0.3) : 0,
     slowSync: random.chance(0.5) ? random.between(0, 0.3) : 0,
     change: random.chance(0.6) ? random.between(0, 0.1) : 0,
+    promote: random.between(0, 0.2),
     transfer: random.chance(0.4) ? random.between(0, 0.1) : 0,
     read: random.chance(0.5) ? random.between(0, 0.2) : 0,
     inOrder: random.float(),
@@ -75,6 +77,7 @@ export function walk(seed: number): { readonly committed: number } {
     [mix.flow, () => flow(group, random)],
     [mix.slowSync, () => random.pick(group.members).syncSlowly()],
     [mix.change, () => changeSome(group, random)],
+    [mix.promote, () => promoteSome(group, random)],
     [mix.transfer, () => transferSome(group, random)],
     [mix.read, () => random.pick(group.members).read(random.uint32())],
   ];
@@ -151,6 +154,13 @@ function changeSome(group: Group, random: SeededRandom): void {
   } else if (present.length > 0) {
     leader.change(random.uint32(), removing(random.pick(present).id));
   }
+}
+
+/** Any learner, also one that is down or behind: Raft must refuse what would cost the majority. */
+function promoteSome(group: Group, random: SeededRandom): void {
+  const leader = someLeader(group, random);
+  const learners = group.membersOf(leader.id).filter(({ learner }) => learner);
+  if (learners.length > 0) leader.change(random.uint32(), promoting(random.pick(learners).id));
 }
 
 function transferSome(group: Group, random: SeededRandom): void {

@@ -12,6 +12,7 @@ import { KVService } from '../../../src/gen/keychaindb/v1/kv.js';
 import { isKeptOut, servingOf } from '../../../src/model/view.js';
 import { type ClusterVerbs, retriedVerbs } from '../../../src/rpc/retry/cluster-verbs.js';
 import type { Acceptor } from '../../../src/rpc/streams/channel.js';
+import type { ServerConfig } from '../../../src/server/config.js';
 import type { ProcessHost } from '../../../src/server/host.js';
 import { startServer } from '../../../src/server/roles/server.js';
 import { CheckFailure, check } from '../base/check.js';
@@ -104,6 +105,8 @@ export class SimCluster {
   failure: unknown;
   /** False: supervisors restart processes, and nobody does anything else. */
   hasOperator = true;
+  /** Set if a fault or a drill may need them. */
+  pastDisks: { of(machine: Machine): readonly (() => void)[]; stop(): void } | undefined;
   /** The record that was altered after the faults. */
   altered: Alteration | undefined;
   /** Of root, for all clients, if the cluster needs users. */
@@ -319,6 +322,11 @@ export class SimCluster {
   start({ id }: Named): void {
     const machine = this.named(id);
     if (!machine.isUp && !this.#installer?.unannounced.has(machine)) this.#launch(machine);
+  }
+
+  /** The configuration of its next start. */
+  configOf(machine: Machine, process: SimProcess): ServerConfig {
+    return this.#flags.of(machine, process);
   }
 
   #launch(machine: Machine): void {

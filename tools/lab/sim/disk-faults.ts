@@ -1,12 +1,13 @@
 import { MemberState } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import { blockKey, blockPrefix, endOfPrefix } from '../../../src/log/engine/keys.js';
 import { nameOf } from '../../../src/log/engine/record.js';
-import { removedIn } from '../../../src/model/view.js';
+import { kindOf, nodesOf, removedIn } from '../../../src/model/view.js';
+import { isVoter } from '../../../src/raft/group.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import { objectKeys } from './alterations.js';
 import { canForget, canSpare } from './bearable-losses.js';
 import type { SimCluster } from './cluster.js';
-import type { Place } from './machine.js';
+import type { Machine, Place } from './machine.js';
 import { type Fault, pickUp, type Weather } from './weather.js';
 
 /** All serving nodes die together, and one of them returns without its folder: the others have the data. */
@@ -119,7 +120,7 @@ export function hurt(weather: Weather, random: SeededRandom, place: Place): void
   weather.cluster.schedule.after(random.between(0, 1_500), () => weather.cluster.start(place));
 }
 
-/** The directory of a node that is down is gone. A server without a vote has no other, and so has lost its whole disk. */
+/** The directory of a node that is down is gone. If its coordinator has stored nothing yet, that is the whole disk of its server. */
 export function loseStore(place: Place): void {
   const { machine } = place;
   place.disk = undefined;
@@ -222,20 +223,26 @@ export const lyingDisk: Fault = (weather, random) => {
   });
 };
 
-/** The coordinators, without those of removed servers that the group has lost. */
+/** The coordinators that vote, or are about to: not those of replicas, learners and removed servers. */
 function groupOf(cluster: SimCluster): readonly Place[] {
   const view = cluster.ghost.decided;
-  const removed = view === undefined ? [] : removedIn(view).map(({ id }) => id);
-  const voting = (cluster.leader?.raft?.status.group.members ?? []).map(({ address }) => address);
+  const voteless = [...removedIn(view), ...nodesOf(view).filter((m) => kindOf(m) !== 'full')];
+  const { members = [] } = cluster.leader?.raft?.status.group ?? {};
+  const voting = members.flatMap(({ address, learner }) => (learner ? [] : address));
+  const isDue = ({ id, isSpare }: Machine): boolean =>
+    !isSpare && voteless.every((each) => each.id !== id);
   return cluster
     .of('coordinator')
-    .filter(({ machine }) => !removed.includes(machine.id) || voting.includes(machine.address));
+    .filter(({ machine }) => isDue(machine) || voting.includes(machine.address));
 }
 
 /** The coordinators that the others can do without: those are a majority, with whole disks. */
 function spareCoordinators(cluster: SimCluster): readonly Place[] {
   const group = groupOf(cluster);
-  const whole = cluster.wholeCoordinators.filter((place) => group.includes(place));
+  const hasVote = ({ lastStatus: last }: Place): boolean => !!last && isVoter(last.group, last.id);
+  const whole = cluster.wholeCoordinators.filter(
+    (place) => group.includes(place) && hasVote(place),
+  );
   return whole.length - 1 > group.length / 2 ? whole : [];
 }
 
@@ -266,6 +273,8 @@ function refillable(weather: Weather, random: SeededRandom): Place | undefined {
   const { cluster } = weather;
   if (cluster.of('coordinator').some(({ machine }) => machine.replaces)) return undefined;
   const all = groupOf(cluster);
+  const learners = cluster.wholeCoordinators.filter((place) => !all.includes(place));
+  if (learners.length > 0 && random.chance(0.3)) return pickUp(weather, random, learners);
   const isWholePair = all.length === 2 && all.every((place) => isVoterOfPair(cluster, place));
   return isWholePair ? random.pick(all) : spareCoordinator(weather, random);
 }

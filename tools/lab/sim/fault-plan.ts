@@ -51,7 +51,7 @@ import {
   twoDie,
   wallJump,
 } from './process-faults.js';
-import { machineReverted, powerCutForgets } from './reverts.js';
+import { machineReverted, oldDisk, powerCutForgets } from './reverts.js';
 import {
   addressesSwapped,
   allMove,
@@ -155,6 +155,7 @@ const faults = {
     },
   },
   'machine reverted': { begin: machineReverted, usual: 2 },
+  'old disk': { begin: oldDisk, usual: 3, zones: 1, not: needsList },
   'slow copy': { begin: slowCopy, usual: 2 },
   'two die': { begin: twoDie, usual: 1 },
   pause: { begin: pause, usual: 2, coordinators: 1, founding: 1 },

@@ -152,7 +152,11 @@ export class Flags {
         settings: { ...proxyDefaults, ...limits, ...this.#options.proxySettings },
       },
     };
-    const own = { id, timing: cluster.timing, recordLevel: cluster.programs.levelOf(id) };
+    const own = {
+      id: flags.id ?? id,
+      timing: cluster.timing,
+      recordLevel: cluster.programs.levelOf(id),
+    };
     const peers = { advertise: address, ...placement?.peers, listen: address };
     if (machine.isWitness)
       return { ...own, peers, coordinator: roles.coordinator, witness: { zone } };
@@ -177,10 +181,10 @@ export class Flags {
     const founds = founders.includes(machine) && !isAlone;
     const named = flags.names && all.filter((each) => flags.names?.includes(each.id));
     let list: ListFlags['cluster'] = listOf(named ?? (founds ? founders : members));
-    const own = { id, peerListen: address, advertise: flags.advertise };
+    const own = { id: flags.id ?? id, peerListen: address, advertise: flags.advertise };
     // S2: kubeadm's upgrade lists only the server itself, and etcd's manual lets the list go.
     if (this.#options.variesLists && this.#knowsItsCluster(machine)) {
-      if (random.chance(1 / 4)) return { id, peerListen: '0.0.0.0:1' };
+      if (random.chance(1 / 4)) return { id: own.id, peerListen: '0.0.0.0:1' };
       if (random.chance(1 / 3)) list = listOf([machine]);
     }
     if (!hasEtcdFlags) return { ...own, cluster: list };
@@ -199,5 +203,5 @@ export class Flags {
 }
 
 function listOf(machines: readonly Machine[]): ReadonlyMap<string, string> {
-  return new Map(machines.map(({ id, address }) => [id, address]));
+  return new Map(machines.map(({ id, flags, address }) => [flags.id ?? id, address]));
 }

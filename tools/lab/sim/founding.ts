@@ -1,7 +1,7 @@
 import { toHex } from '../../../src/base/bytes.js';
+import { votersMax } from '../../../src/model/servers.js';
 import { servingOf } from '../../../src/model/view.js';
 import { isMajority, votersOf } from '../../../src/raft/group.js';
-import { coordinatorsMax } from '../../../src/server/bootstrap/intent.js';
 import type { Clients } from './clients.js';
 import type { SimCluster } from './cluster.js';
 import type { Machine } from './machine.js';
@@ -69,7 +69,7 @@ export function isComplete(
         m.raft.status.leader !== undefined,
     ),
   );
-  const votersMin = Math.max(votersOf(group).length, Math.min(machines.length, coordinatorsMax));
+  const votersMin = Math.max(votersOf(group).length, Math.min(machines.length, votersMax));
   return machines.every(serves) && running.length >= votersMin;
 }
 

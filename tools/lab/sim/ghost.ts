@@ -7,6 +7,7 @@ import { mayBeReinstated } from '../../../src/coordinator/registry/min-copies.js
 import { type Member, MemberState, type View } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import type { EntryId } from '../../../src/gen/keychaindb/v1/log.js';
 import type { LogBlock } from '../../../src/log/event-log.js';
+import { nameOf, serverNamed } from '../../../src/model/servers.js';
 import {
   everyoneIn,
   isSameStart,
@@ -526,7 +527,7 @@ export class Ghost {
     this.#views.set(view.epoch, text);
     const before = this.decided;
     if (before !== undefined && view.epoch <= before.epoch) return;
-    if (before !== undefined && !this.mayLose) this.#changed(before, view);
+    if (before !== undefined && !this.mayLose) this.#changed(withNamesOf(view, before), view);
     this.decided = view;
     this.copies?.follow(view);
   }
@@ -639,6 +640,15 @@ export class Ghost {
     if (isDone) this.#ordered = 0;
     return isDone;
   }
+}
+
+/** S6: the view `before`, with the names that its servers have in `after`. */
+function withNamesOf(after: View, before: View): View {
+  const renamed = (m: Member): Member => ({
+    ...m,
+    id: nameOf(after, serverNamed(before, m.id)?.memberId || '?') ?? m.id,
+  });
+  return { ...before, members: before.members.map(renamed), others: before.others.map(renamed) };
 }
 
 const sameOrder = (a: readonly Member[], b: readonly Member[]): boolean =>

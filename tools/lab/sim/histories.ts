@@ -11,7 +11,7 @@ import { MemberChanges } from './member-checks.js';
 import { RaftWatch } from './raft-watch.js';
 
 /** The further servers of a list join like new ones. */
-const foundersMax = 5;
+const foundersMax = 7;
 
 /** What the checkers know of one cluster id (R34). */
 export class History {

@@ -1,3 +1,4 @@
+import { votersMax } from '../../../src/model/servers.js';
 import { isShort, nodesOf, servingOf } from '../../../src/model/view.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import type { SimCluster } from './cluster.js';
@@ -36,6 +37,7 @@ export async function strikeDuringCopy(
   const { machines } = cluster;
   if (view?.minCopiesOverride !== undefined || nodesOf(view).some(({ spare }) => spare)) return;
   if (view === undefined || view.length > 0 || machines.length < 3 || !isComplete(cluster)) return;
+  if (cause === 'added' && machines.length >= votersMax) return;
   const copier = cause === 'added' ? cluster.add() : random.pick(machines);
   const others = machines.filter((machine) => machine !== copier);
   cluster.trace(copier.id, `is ${cause}, and copies slowly`);
@@ -53,8 +55,7 @@ export async function strikeDuringCopy(
   if (cluster.usesKey) await cluster.until('`member add` succeeds', isListed);
   cluster.start(copier);
   const hasBegun = (): boolean =>
-    copier.node?.state.up?.heard === true &&
-    (copier.raft === undefined || !copier.role('coordinator').needsRefill);
+    copier.node?.state.up?.heard === true && !copier.role('coordinator').needsRefill;
   await cluster.until('the copy begins', hasBegun);
   await cluster.pass(random.between(0, 2_000));
   const victim = random.pick(others);

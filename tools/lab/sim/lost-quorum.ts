@@ -4,7 +4,6 @@ import { type RecoveryPlan, RecoveryService } from '../../../src/gen/keychaindb/
 import { everyoneIn, isFullMember, servesIn } from '../../../src/model/view.js';
 import { isVoter } from '../../../src/raft/group.js';
 import type { Network } from '../../../src/rpc/network.js';
-import { coordinatorsMax } from '../../../src/server/bootstrap/intent.js';
 import { surveyMsMax } from '../../../src/server/recovery-plan.js';
 import { check } from '../base/check.js';
 import type { Clients } from './clients.js';
@@ -70,7 +69,7 @@ export class LostQuorum {
     if (!hasAll) this.#clients.start();
 
     // The usual command line also works at later starts, with a vote or without.
-    const restarted = lost.find(({ raft }) => raft === undefined) ?? kept;
+    const restarted = lost.find(({ votes }) => !votes) ?? kept;
     cluster.crash(restarted, false);
     await this.bringBack([restarted]);
     const { revision } = cluster.ghost;
@@ -129,8 +128,8 @@ export class LostQuorum {
       if (!serves(machine) && !isCurrent && view.witness?.id !== id) return false;
       const isSpare = member !== undefined && !isFullMember(member);
       // A voter may have been in a power cut when this call began.
-      const voters = cluster.machines.flatMap((each) => (each.isUp && each.raft) || []);
-      if (raft === undefined) return isSpare || machine.isSpare || voters.length >= coordinatorsMax;
+      const voters = cluster.machines.flatMap((each) => (each.votes && each.raft) || []);
+      if (raft === undefined || isSpare) return raft?.status.isCaughtUp === true;
       return voters.every(({ appliedEntry }) => isVoter(appliedEntry.group, raft.id));
     };
     const facts = (): unknown => running.flatMap((each) => (isBack(each) ? [] : each.id));
@@ -140,7 +139,7 @@ export class LostQuorum {
   /** So many of the servers with a vote that the others have no quorum. */
   #majority(): readonly Machine[] {
     const { random, machines } = this.#cluster;
-    const lost = machines.filter(({ raft }) => raft !== undefined);
+    const lost = machines.filter(({ votes }) => votes);
     const minority = lost.length >> 1;
     const spared = lost.length < machines.length ? random.int(minority + 1) : minority;
     for (let count = 0; count < spared; count += 1) lost.splice(random.int(lost.length), 1);

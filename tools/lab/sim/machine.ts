@@ -3,6 +3,7 @@ import type { CoordinatorHandle } from '../../../src/coordinator/runtime.js';
 import type { View } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import type { EventLog } from '../../../src/log/event-log.js';
 import type { Records } from '../../../src/log/records.js';
+import { isVoter } from '../../../src/raft/group.js';
 import type { RaftHandle } from '../../../src/raft/runtime.js';
 import type { CoordinatorConfig } from '../../../src/server/config.js';
 import type { Host } from '../../../src/server/host.js';
@@ -51,6 +52,7 @@ export class Machine {
   address: string;
   /** Departures from its usual command line, from the next start on. `names`: those in --cluster. */
   flags: {
+    readonly id?: string;
     readonly names?: readonly string[];
     readonly advertise?: string;
     readonly coordinator?: Omit<CoordinatorConfig, 'dataDir'>;
@@ -118,6 +120,11 @@ export class Machine {
 
   get raft(): Place['raft'] {
     return this.role('coordinator').raft;
+  }
+
+  /** Is its coordinator a voter, by its own log? */
+  get votes(): boolean {
+    return this.raft !== undefined && isVoter(this.raft.status.group, this.raft.id);
   }
 
   /** The cluster of each store that its node has quarantined for a recovery, in hex. */

@@ -1,7 +1,7 @@
-import { memberIdIn } from '../../../src/api/etcd/call.js';
 import { pause } from '../../../src/base/clock.js';
 import { KeychainError } from '../../../src/base/errors.js';
 import { ClusterService } from '../../../src/gen/etcdserverpb/cluster.js';
+import { memberNumberIn } from '../../../src/model/etcd-numbers.js';
 import { etcdMembersOf, isKeptOut, listedIn, nodesOf } from '../../../src/model/view.js';
 import type { Definition } from '../../../src/rpc/method.js';
 import { check } from '../base/check.js';
@@ -116,7 +116,7 @@ export class Installer {
     const cluster = this.#cluster;
     const view = cluster.ghost.decided;
     if (view === undefined || !listedIn(view).some(({ id }) => id === machine.id)) return false;
-    const ID = memberIdIn(view, machine.id);
+    const ID = memberNumberIn(view, machine.id);
     const vote = machine.raft?.id;
     for (let tries = 0; tries < 8; tries += 1) {
       const error = await this.#call(ClusterService.memberRemove, { ID });

@@ -1,10 +1,11 @@
 import type { View } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import type { RaftGroup } from '../../../src/gen/keychaindb/v1/log.js';
+import { serversOf } from '../../../src/model/servers.js';
 import { listedIn } from '../../../src/model/view.js';
 import { check } from '../base/check.js';
 import type { Machine } from './machine.js';
 
-/** S3 to S5, held against the commands that the simulated operator has sent. */
+/** S3 to S6, held against the commands that the simulated operator has sent. */
 export class MemberChanges {
   /** The ids that have left the view since an operator last asked to add them. */
   readonly #removed = new Set<string>();
@@ -12,6 +13,8 @@ export class MemberChanges {
   readonly #additions = new Map<string, number>();
   /** The learners for which no MemberPromote was sent. */
   readonly #held = new Set<string>();
+  /** The member ids that have left the table. */
+  readonly #retired = new Set<string>();
 
   asksToAdd(id: string): void {
     this.#additions.set(id, (this.#additions.get(id) ?? 0) + 1);
@@ -27,6 +30,11 @@ export class MemberChanges {
 
   checkView(before: View | undefined, view: View): void {
     if (before === undefined || view.epoch !== before.epoch + 1) return;
+    const memberIds = new Set(serversOf(view).flatMap(({ memberId }) => memberId || []));
+    const [returned] = memberIds.intersection(this.#retired);
+    check(returned === undefined, 'members', 'a retired id is in no later view', { returned });
+    for (const { memberId } of serversOf(before))
+      if (!memberIds.has(memberId)) this.#retired.add(memberId);
     const ids = new Set(listedIn(view).map(({ id }) => id));
     for (const { id } of listedIn(before)) {
       if (ids.has(id)) continue;

@@ -9,13 +9,14 @@ import type { View } from '../../../src/gen/keychaindb/v1/coordinator.js';
 import type { EntryId } from '../../../src/gen/keychaindb/v1/log.js';
 import type { LogBlock } from '../../../src/log/event-log.js';
 import type { Store } from '../../../src/log/open-log.js';
+import { memberIdsOf } from '../../../src/model/servers.js';
 import { everyoneIn, isShort, servesIn } from '../../../src/model/view.js';
 import { isVoter } from '../../../src/raft/group.js';
 import type { RaftHandle } from '../../../src/raft/runtime.js';
 import type { RoleObserver } from '../../../src/server/host.js';
 import type { LifeEvent } from '../../../src/server/life-events.js';
 import { describeEviction } from '../../../src/telemetry/view-spans.js';
-import { check } from '../base/check.js';
+import { CheckFailure, check } from '../base/check.js';
 import type { Coverage } from './coverage.js';
 import type { Ghost } from './ghost.js';
 import type { Histories } from './histories.js';
@@ -130,6 +131,10 @@ export class ProcessObserver implements RoleObserver {
         if (event.fault === 'incomplete') coverage.count('snapshot broken off');
         else this.#damageFound(machine.role(event.role));
         return;
+      case 'StoreQuarantined':
+        if (event.copy.why.includes('before its cluster grew'))
+          coverage.count('lone voter outgrown');
+        return;
       case 'StoreDiscarded':
         this.#deleted(event.storeId);
         return;
@@ -206,12 +211,14 @@ export class ProcessObserver implements RoleObserver {
       if (process.isDead) return;
       place.hasTakenPart ||= raft.state.synced > 0;
       place.lastStatus = raft.status;
-      if (
-        status.leader !== undefined &&
-        raft.state.commit > 0 &&
-        isVoter(raft.appliedEntry.group, raft.id)
-      )
+      const { view } = place.coordinator ?? {};
+      const isVoteless = memberIdsOf(view, 'replica', 'learner').has(raft.id);
+      const votes = isVoter(raft.appliedEntry.group, raft.id);
+      if (status.leader !== undefined && status.isCaughtUp && (votes || isVoteless))
         place.needsRefill = false;
+      const isWrong = status.isCaughtUp && votes && isVoteless;
+      if (isWrong)
+        this.#cluster.fail(new CheckFailure('members', `${raft.id} votes as no full member`));
       if (status.snapshot > snapshot) {
         snapshot = status.snapshot;
         const isOthers = first === snapshot + 1 && raft.state.limits.keptEntries > 0;

@@ -5,6 +5,7 @@ import type { ClusterOptions, SpareOptions } from './cluster.js';
 import { shuffled } from './core.js';
 import { type Drill, drillNames } from './drills.js';
 import { addFaults, type PlannedFault, type Topology, topologies } from './fault-plan.js';
+import { type MemberDrill, memberDrills } from './member-drills.js';
 
 /**
  * After the faults everything is healed; or only a random core; or all nodes lose power at once, and only some come back; or a
@@ -35,6 +36,8 @@ export interface Plan
   readonly hitsFounding?: boolean;
   /** After the faults, a server is added or replaced, and another one fails while it copies. */
   readonly hasLongCopy?: boolean;
+  /** After the faults, if all heal. */
+  readonly memberDrill?: MemberDrill;
   readonly warmUpMs: number;
   readonly faultsMs: number;
   readonly faults: readonly PlannedFault[];
@@ -92,7 +95,12 @@ export function mixedPlanOf(seed: number, faultsMs: number): Plan {
     return layoutPlanOf(seed, faultsMs, topology);
   const hasLongCopy =
     plain.servers !== undefined && plain.ending === 'all heal' && random.chance(0.8);
-  const plan = !hasLongCopy && random.chance(1 / 3) ? withSpares(plain) : { ...plain, hasLongCopy };
+  const drilled = plain.servers !== undefined &&
+    random.chance(0.6) && { memberDrill: random.pick(memberDrills) };
+  const plan =
+    !hasLongCopy && random.chance(1 / 3)
+      ? withSpares(plain)
+      : { ...plain, hasLongCopy, ...drilled };
   return random.chance(1 / 4) ? { ...plan, faults: addFaults(plan, 'damage', random) } : plan;
 }
 
@@ -178,7 +186,7 @@ const serverEndings: readonly Ending[] = [
 ];
 
 function withServers(plan: Plan, random: SeededRandom): Plan {
-  const count = random.pick([1, 2, 3, 3, 3, 3, 3, 4, 5, 5, 6]);
+  const count = random.pick([1, 2, 3, 3, 3, 3, 3, 4, 5, 5, 6, 7]);
   const losesQuorum = random.chance(1 / 8);
   // An empty server finds a recovered cluster only if its flags name the kept server.
   const allFound = losesQuorum || random.chance(0.6) || plan.topology === "etcd's flags";

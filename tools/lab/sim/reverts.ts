@@ -1,7 +1,7 @@
 import type { SeededRandom } from '../base/seeded-random.js';
 import { canForget, canSpare, isAbsent, isMinority } from './bearable-losses.js';
 import type { SimCluster } from './cluster.js';
-import type { Machine } from './machine.js';
+import type { Disk, Machine } from './machine.js';
 import type { Fault, Weather } from './weather.js';
 
 /* R10: a disk forgets what it has synced, as a cheap SSD does in a power cut, or a virtual machine that is reverted. */
@@ -25,6 +25,56 @@ export function snapshotOf(cluster: SimCluster, machine: Machine): () => (() => 
       ? revert
       : undefined;
 }
+
+/** Milliseconds between two snapshots of every server, from its first start on. */
+const snapshotMs = 700;
+
+/** The states that the disks of the servers have had. Unlike `snapshotOf`, these may be of another member id, or of none. */
+export class PastDisks {
+  readonly #cluster: SimCluster;
+  readonly #reverts = new Map<Disk, (() => void)[]>();
+  #isOver = false;
+
+  constructor(cluster: SimCluster) {
+    this.#cluster = cluster;
+    this.#take();
+  }
+
+  #take(): void {
+    if (this.#isOver) return;
+    const cluster = this.#cluster;
+    for (const machine of cluster.machines) {
+      const isIntact = machine.roles.every(
+        (p) => p.disk && !p.needsRefill && p.hurt === undefined && !p.rotten,
+      );
+      const revert = machine.isServer && isIntact && snapshotOf(cluster, machine)();
+      if (revert) this.#reverts.set(machine.disk, [...this.of(machine), revert]);
+    }
+    cluster.schedule.after(snapshotMs, () => this.#take());
+  }
+
+  /** Oldest first. Each sets the machine, which must be down, back. */
+  of({ disk }: Machine): readonly (() => void)[] {
+    return this.#reverts.get(disk) ?? [];
+  }
+
+  stop(): void {
+    this.#isOver = true;
+  }
+}
+
+/** S10: a server boots from any earlier state of its disk. If it was the only voter then, nothing but a call can tell it. */
+export const oldDisk: Fault = (weather, random) => {
+  const { cluster } = weather;
+  const machine = pickIntact(weather, random);
+  const reverts = (machine && cluster.pastDisks?.of(machine)) ?? [];
+  if (machine === undefined || reverts.length === 0 || weather.active > 0) return;
+  if (!mayForget(weather, machine) || cluster.isInstalling()) return;
+  weather.did('old disk', machine.id, 'boots from an earlier state of its disk');
+  cluster.crash(machine, true);
+  random.pick(reverts)();
+  cluster.start(machine);
+};
 
 /** A separate node has no majority to rely on, only the other serving members. */
 function mayForget({ cluster, active, mayWorsen }: Weather, machine: Machine): boolean {

@@ -16,9 +16,11 @@ import { survivesFounding } from './founding.js';
 import { strikeDuringCopy } from './long-copy.js';
 import { destroyMinority } from './lost-minority.js';
 import { LostQuorum } from './lost-quorum.js';
+import { drillMember } from './member-drills.js';
 import { mixedPlanOf, type Plan } from './plan.js';
 import { provokingPlan } from './rare-situations.js';
 import { compareWithReplay } from './replicas.js';
+import { PastDisks } from './reverts.js';
 import { Weather } from './weather.js';
 
 export interface SimResult {
@@ -132,6 +134,9 @@ class Run {
   async all(archive: SimArchive | undefined): Promise<void> {
     const [cluster, clients, plan] = [this.#cluster, this.#clients, this.#plan];
     const random = new SeededRandom(plan.coreSeed);
+    const needsPast =
+      plan.memberDrill === 'bootsOldDisk' || plan.faults.some(({ kind }) => kind === 'old disk');
+    if (needsPast) cluster.pastDisks = new PastDisks(cluster);
     cluster.startAll();
     await cluster.pass(plan.warmUpMs);
     if (plan.hasUsers === true)
@@ -141,6 +146,7 @@ class Run {
     if (plan.hitsFounding !== true) await this.#faults();
     else if (!(await survivesFounding(cluster, clients, () => this.#faults()))) return;
     const core = await this.#end(random.fork());
+    cluster.pastDisks?.stop();
     cluster.trace('core', core.describe());
     await core.recover();
     await clients.stop();
@@ -195,6 +201,9 @@ class Run {
     if (ending === 'a core heals') return destroyMinority(cluster, this.#clients, random, false);
     const all = Core.all(cluster);
     await all.recover();
+    cluster.pastDisks?.stop();
+    const { memberDrill } = this.#plan;
+    if (memberDrill !== undefined) await drillMember(cluster, random.fork(), memberDrill);
     if (this.#plan.hasLongCopy === true) {
       await strikeDuringCopy(cluster, random.fork());
       return Core.all(cluster);

@@ -1,6 +1,8 @@
+import { votersMax } from '../../../src/model/servers.js';
+import { votersOf } from '../../../src/raft/group.js';
 import type { SeededRandom } from '../base/seeded-random.js';
 import { canSpare } from './bearable-losses.js';
-import type { Machine } from './machine.js';
+import type { Machine, Place } from './machine.js';
 import { type Fault, pickUp, type Weather } from './weather.js';
 
 /* What happens only to servers, which run all roles in one process. */
@@ -14,19 +16,21 @@ export const serverStops: Fault = (weather, random) => {
   cluster.stop(place, () => weather.restartSoon(random, place));
 };
 
+/** Could the others go on without the disk of this server? They are a majority only if at least three servers vote. */
+export function mayLoseDisk({ cluster, active }: Weather, place: Place): boolean {
+  const { leader, machines } = cluster;
+  const voters = leader?.raft === undefined ? [] : votersOf(leader.raft.status.group);
+  const running = machines.filter(({ raft, votes }) => votes && voters.includes(raft?.id ?? ''));
+  const isWhole = voters.length >= 3 && running.length === voters.length;
+  const areWell = cluster.places.every((each) => cluster.isWell(each));
+  return active === 0 && isWhole && areWell && canSpare(cluster, place);
+}
+
 /** A server loses its disk, and starts again with its usual flags. */
 export const serverReplaced: Fault = (weather, random) => {
   const { cluster } = weather;
   const place = pickUp(weather, random, cluster.of('node'));
-  const voters = cluster.of('coordinator').flatMap(({ raft }) => raft ?? []);
-  const { members = [] } = voters.find(({ status }) => status.isCurrent)?.status.group ?? {};
-  // The others are a majority only if every server votes.
-  const isWhole =
-    members.length >= 3 &&
-    members.length === voters.length &&
-    members.every(({ learner }) => !learner);
-  if (place === undefined || weather.active > 0 || !isWhole || !canSpare(cluster, place)) return;
-  if (!cluster.places.every((each) => cluster.isWell(each))) return;
+  if (place === undefined || !mayLoseDisk(weather, place)) return;
   weather.did('server replaced', place.id, 'loses its disk');
   place.hurt = cluster.memberIncarnation(place);
   cluster.changeDisk(place.machine);
@@ -109,7 +113,7 @@ export const allMove: Fault = (weather, random) => {
 };
 
 export const listGrows: Fault = (weather, random) => {
-  if (weather.cluster.machines.length >= 6) return;
+  if (weather.cluster.machines.length >= votersMax) return;
   const machine = weather.cluster.add();
   weather.did('list grows', machine.id, 'is added to the list');
   editList(weather, random, [machine]);

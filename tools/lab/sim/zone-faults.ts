@@ -46,7 +46,8 @@ export const witnessReplaced: Fault = (weather, random) => {
   if (witness === undefined) return;
   const place = witness.role('coordinator');
   const { members = [] } = cluster.leader?.raft?.appliedEntry.group ?? {};
-  const allVote = members.filter(({ learner }) => !learner).length === cluster.machines.length;
+  const due = cluster.machines.filter(({ isSpare }) => !isSpare);
+  const allVote = members.filter(({ learner }) => !learner).length === due.length;
   const others = cluster.machines.filter((machine) => machine !== witness);
   if (!allVote || !weather.mayWorsen || others.some((machine) => isAbsent(cluster, machine))) {
     weather.later(100, () => witnessReplaced(weather, random));

@@ -145,6 +145,18 @@ export const walked: readonly Mutant[] = [
     ],
   },
   {
+    name: 'a lone voter sends a promotion before its own sync',
+    rule: 'Raft, S10',
+    hunt: 'walks',
+    edits: [
+      {
+        file: 'raft/replication.ts',
+        find: 'const last = syncsFirst(state) ? state.synced : log.last.index;',
+        put: 'const last = log.last.index;',
+      },
+    ],
+  },
+  {
     name: 'an append that comes late cuts the entries after it',
     rule: 'Raft §5.3',
     hunt: 'walks',
