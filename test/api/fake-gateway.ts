@@ -300,7 +300,6 @@ function changesOf({ changes }: Backend) {
       return Promise.resolve();
     },
     changeEtcdMember: () => Promise.resolve(),
-    addWitness: () => Promise.resolve(),
     setChainZones({ zones, expectedEpoch }) {
       changes.push(`zones ${zones.join(' ')}${at(expectedEpoch)}`);
       return Promise.resolve();

@@ -268,18 +268,6 @@ t.test('a server that restarts with an expired certificate offers no recovery', 
   t.notMatch(problemsOf(former).join(), /certificate/, 'a process that has ended is not blamed');
 });
 
-t.test('servers without a vote are not healthy while one failure ends the quorum', async (t) => {
-  const ids = ['a', 'b', 'c', 'd'];
-  const withVotes = (count: number): StatusReport => {
-    const coordinators = ids.slice(0, count).map((id) => coordinator(id));
-    const nodes = ids.map((id) => node(id));
-    return reportOf(ids.map(serving), nodes, coordinators, 'a');
-  };
-  t.match(withVotes(1).problems, [{ kind: 'coordinators-few', command: /log of b, c, d$/ }]);
-  t.match(withVotes(2).problems, [{ kind: 'coordinators-few', command: /log of c, d$/ }]);
-  t.same(problemsOf(withVotes(3)), []);
-});
-
 t.test('every field and kind stands in the manual', async (t) => {
   const names = readFileSync(new URL('../../../docs/cli.md', import.meta.url), 'utf8');
   const [, section = ''] = names.split('\n## status\n');
@@ -486,7 +474,7 @@ t.test('status says how many copies a write has, and which server may be stopped
     statusScreen(of('a b c')),
     'A write has 3 copies, and needs 2. You may stop any one of a, b, c.',
   );
-  t.same(of('a b c~sync').copies, { count: 2, minimum: 2, mayStop: ['c'] });
+  t.same(of('a b c~sync').copies, { count: 2, minimum: 2, mayStop: ['c'], survives: 0 });
   t.same(of('a b c', { damaged: 'b' }).copies.mayStop, ['b']);
   t.same(of('a b', { down: 'c' }).copies.mayStop, []);
   const short = of('a b~sync', { down: 'c' });
@@ -612,11 +600,55 @@ function reportOfServers(shown: View, down: readonly string[] = []): StatusRepor
   );
 }
 
+t.test('status says how many failures the cluster survives, also with nine members', async (t) => {
+  const of = (ids: string, minCopies: number, down: readonly string[] = []): StatusReport => {
+    const members = [...ids].filter((id) => !down.includes(id)).map(serving);
+    const others = down.map((id) => memberOf(id, MemberState.OFFLINE));
+    return reportOfServers({ ...viewOf(7, []), members, others, minCopies }, down);
+  };
+  t.equal(of('abc', 2).copies.survives, 1);
+  t.equal(of('abcdefg', 4).copies.survives, 3);
+  t.equal(of('abcdefg', 4, ['f', 'g']).copies.survives, 1);
+  t.equal(of('abcdefg', 6).copies.survives, 1, 'the minimum of copies limits it');
+  t.equal(of('abcd', 1).copies.survives, 1, 'so does the quorum');
+  t.match(statusScreen(of('abcdefghi', 5)), 'The cluster survives any 4 failures.');
+});
+
+t.test('status names a zone whose loss would stop the cluster, as advice', async (t) => {
+  /** @param zones one letter for each member; a capital one is a replica */
+  const adviceOf = (zones: string, minCopies: number, more: Partial<View> = {}): string => {
+    const all = [...zones].map((zone, at) => ({
+      ...(zone === zone.toLowerCase() ? serving(`s${at}`) : spare(`s${at}`)),
+      zone: zone.toLowerCase(),
+    }));
+    const [members, others] = [all.filter((m) => !m.spare), all.filter((m) => m.spare)];
+    const report = reportOfServers({
+      ...viewOf(7, []),
+      members,
+      others,
+      minCopies,
+      ofServers: true,
+      ...more,
+    });
+    t.ok(report.healthy, zones);
+    return report.advice.find(({ kind }) => kind === 'zone-critical')?.message ?? '';
+  };
+  const witness = { id: 'w', address: 'w:1', zone: 'c' };
+  t.equal(adviceOf('aab', 2), 'writes would stop without zone a, which has 2 of the 3 votes');
+  t.match(adviceOf('aabb', 3), /zone a, which has 2 of the 4 votes, and without zone b/);
+  t.match(adviceOf('aabbc', 4), /zone a, which leaves 3 of the 4 copies/);
+  t.match(adviceOf('ab', 2, { witness }), /zone a, which leaves 1 of the 2 copies/);
+  t.equal(adviceOf('aabb', 2, { witness }), '');
+  t.equal(adviceOf('abcD', 3, { length: 3 }), '', 'a replica stands in');
+  t.equal(adviceOf('aaabbbc', 4), '');
+  t.equal(adviceOf('aaaBBB', 2), '', 'the replicas of another region are there for a recovery');
+});
+
 t.test('a witness is a server without a copy', async (t) => {
   const witness = { id: 'w', address: 'w:1' };
   const whole = reportOfServers({ ...view(7, 'a b'), witness });
   t.same(problemsOf(whole), []);
-  t.same(whole.copies, { count: 2, minimum: 1, mayStop: ['a', 'b', 'w'] });
+  t.same(whole.copies, { count: 2, minimum: 1, mayStop: ['a', 'b', 'w'], survives: 1 });
   t.match(statusScreen(whole), /^Healthy: 2 of 2 servers serve\.\n[^$]*\nw +w:1 +voting +witness/);
   const without = reportOfServers({ ...view(7, 'a b'), witness }, ['w']);
   t.match(without.problems, [{ kind: 'coordinator-silent', message: 'witness w is down' }]);

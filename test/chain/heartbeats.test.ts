@@ -1,19 +1,15 @@
-import t, { type Test } from 'tap';
+import t from 'tap';
 import { Heartbeats } from '../../src/chain/streams/heartbeats.js';
-import type {
-  CoordinatorPush,
-  NodeHeartbeat,
-  View,
-} from '../../src/gen/keychaindb/v1/coordinator.js';
+import type { CoordinatorPush, NodeHeartbeat } from '../../src/gen/keychaindb/v1/coordinator.js';
 import { FakeDialer } from '../support/fake-channel.js';
 import { beatOf } from '../support/heartbeats.js';
 import { ManualClock } from '../support/manual-clock.js';
-import { view } from '../support/views.js';
 
-function heartbeatsOf(t: Test, addresses: readonly string[], epoch = 0) {
+t.test('a node beats to the coordinators that it has now, and to no former one', async (t) => {
   const dialer = new FakeDialer<NodeHeartbeat, CoordinatorPush>();
+  let addresses = ['stays', 'retired'];
   const heartbeats = new Heartbeats(
-    { addresses, epoch },
+    () => addresses,
     dialer,
     new ManualClock(),
     100,
@@ -21,39 +17,13 @@ function heartbeatsOf(t: Test, addresses: readonly string[], epoch = 0) {
     () => undefined,
   );
   t.teardown(() => heartbeats.close());
-  const rest = { clusterId: new Uint8Array(0), notice: '', gone: false, newestIncarnation: 0 };
-  return {
-    dialer,
-    heartbeats,
-    push: (from: string, view: View, coordinators: string[]) =>
-      dialer.to(from).handler.message({ ...rest, view, coordinators }),
-    isDialedAgain(address: string): boolean {
-      dialer.to(address).close('refused');
-      heartbeats.now();
-      return !dialer.to(address).isClosed;
-    },
-  };
-}
-
-t.test('a node stops dialing a spare that was named as a coordinator', async (t) => {
-  const { push, isDialedAgain } = heartbeatsOf(t, ['c', 's:1']);
-  t.ok(isDialedAgain('s:1'));
-  push('c', view(1, 'a', 's~spare'), ['c']);
-  t.same([isDialedAgain('s:1'), isDialedAgain('c')], [false, true]);
-});
-
-t.test('a node goes on beating to a coordinator that replays its time as a spare', async (t) => {
-  const { dialer, heartbeats, push } = heartbeatsOf(t, ['retired', 's:1']);
-  const stream = dialer.to('s:1');
-  push('s:1', view(1, 'a', 's~spare'), ['retired']);
+  addresses = ['stays', 'new'];
   heartbeats.now();
-  t.same([stream.isClosed, stream.sent.length], [false, 2]);
-});
-
-t.test('a view that is older than the stored one takes no coordinator away', async (t) => {
-  const { push, isDialedAgain } = heartbeatsOf(t, ['retired', 's:1'], 9);
-  push('s:1', view(1, 'a', 's~spare'), ['retired']);
-  t.ok(isDialedAgain('s:1'));
+  t.ok(dialer.to('retired').isClosed);
+  t.same(
+    ['stays', 'retired', 'new'].map((address) => dialer.to(address).sent.length),
+    [2, 1, 1],
+  );
 });
 
 t.test('heartbeats out of turn do not hide that the timer is late', async (t) => {
@@ -61,7 +31,7 @@ t.test('heartbeats out of turn do not hide that the timer is late', async (t) =>
   const dialer = new FakeDialer<NodeHeartbeat, CoordinatorPush>();
   const beat = (lateMs: number): NodeHeartbeat => beatOf('a', { lateMs });
   const heartbeats = new Heartbeats(
-    { addresses: ['c'], epoch: 0 },
+    () => ['c'],
     dialer,
     clock,
     100,
@@ -77,14 +47,3 @@ t.test('heartbeats out of turn do not hide that the timer is late', async (t) =>
   t.equal(dialer.to('c').sent.at(-1)?.lateMs, 40);
   heartbeats.close();
 });
-
-t.test(
-  'a coordinator that replays its log does not send a node back to retired ones',
-  async (t) => {
-    const { heartbeats, push, isDialedAgain } = heartbeatsOf(t, ['retired']);
-    push('retired', view(9, 'a'), ['new']);
-    heartbeats.now();
-    push('new', view(1, 'a'), ['retired']);
-    t.ok(isDialedAgain('new'));
-  },
-);

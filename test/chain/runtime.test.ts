@@ -90,7 +90,7 @@ async function startB({ engine, hang, free } = hangingDisk(), options: Partial<N
     peers,
     probes: new FakeDialer(),
     links: new FakeDialer<FollowUp, FollowDown>(),
-    coordinators: { addresses: [], dialer: new FakeDialer<NodeHeartbeat, CoordinatorPush>() },
+    coordinators: { addresses: () => [], dialer: new FakeDialer<NodeHeartbeat, CoordinatorPush>() },
     telemetry: { meter, sink: { record: (span) => void spans.push(span) } },
     fatal,
     ...options,

@@ -74,7 +74,7 @@ class Alone {
       timing: { ...timing, electionMs: 300 },
       log: this.log,
       records: this.records,
-      coordinators: { addresses: [], dialer: new FakeDialer() },
+      coordinators: { addresses: () => [], dialer: new FakeDialer() },
     });
     const peer = new FakeChannel('b', { message: () => undefined, closed: () => undefined });
     const value = view(1, 'a');

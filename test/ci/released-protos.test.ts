@@ -15,7 +15,17 @@ function breaks(now: string, against: string): readonly string[] {
     .map((line) => JSON.parse(line).message);
 }
 
+/** Only our own processes have used these, and none has stored them. */
+const removedInternals = [
+  'Previously present enum "ServerVote" was deleted from file.',
+  'Previously present message "AddWitnessResponse" was deleted from file.',
+  'Previously present RPC "AddWitness" on service "Coordinator" was deleted.',
+  'Previously present message "ProbeAddressRequest" was deleted from file.',
+  'Previously present message "ProbeAddressResponse" was deleted from file.',
+  'Previously present RPC "ProbeAddress" on service "Raft" was deleted.',
+];
+
 t.test('the protos break nothing that the previous release has', needsHistory, async (t) => {
-  t.same(breaks(root, previousBuild()), []);
+  t.same(breaks(root, previousBuild()), removedInternals);
   t.match(breaks(previousBuild(), root).join(), /reserved/, 'the comparison finds differences');
 });

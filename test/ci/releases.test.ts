@@ -1,4 +1,6 @@
 /* A cluster of the previous release gets this program. test/long/upgrade-at-rest has the other ways. */
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
 import t from 'tap';
 import { main } from '../../tools/lab/processes/cluster.js';
 import { OldCluster, valuesOf } from '../support/old-cluster.js';
@@ -12,9 +14,12 @@ t.test(
     const cluster = await OldCluster.start(t);
     const { lab, expected, client } = cluster;
     await age(cluster);
-    // The tail feeds a newcomer, and the newcomer becomes the tail.
-    for (const [id, program] of Object.entries({ newer: main, older: previousMain() })) {
-      await cluster.join(id, program);
+    // The tail feeds an empty node, which becomes the tail. Its server keeps the coordinator's store, so the members do not change.
+    for (const [id, program] of Object.entries({ s1: main, s2: previousMain() })) {
+      await lab.kill(id, 'SIGTERM');
+      await lab.serving(lab.ids.filter((other) => other !== id));
+      await rm(join(lab.named(id).dataDir, 'node'), { recursive: true });
+      await cluster.launch([id], program);
       t.equal((await lab.serving(lab.ids)).members.at(-1)?.id, id);
       t.same(await valuesOf(client, expected.keys(), id), expected, `keys at ${id}`);
     }

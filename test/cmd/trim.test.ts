@@ -38,6 +38,6 @@ t.test('trim removes no server that has joined since the confirmation', async (t
   const remove = async (id: string): Promise<void> => {
     if (asked.push(id) === 1) throw lost;
   };
-  await removeAll(['db-3'], remove, async () => ['db-3-2', 'db-4']);
-  t.same(asked, ['db-3', 'db-3-2']);
+  await removeAll(['db-3'], remove, async () => ['db-3', 'db-3-2', 'db-4']);
+  t.same(asked, ['db-3', 'db-3']);
 });

@@ -1,13 +1,14 @@
 import t from 'tap';
 import { timingDefault } from '../../src/base/timing.js';
 import { startState, step } from '../../src/coordinator/detector/core.js';
+import { emptyGroup } from '../../src/raft/group.js';
 import { beatOf } from '../support/heartbeats.js';
 import { registryOf, view } from '../support/views.js';
 
 /** What a leader does about the first heartbeat of a node that asks to join. */
 function answerTo(placed: readonly string[] | undefined) {
   const state = startState(timingDefault, 0);
-  const group = { address: undefined, coordinators: [], addresses: [], founders: [] };
+  const group = { address: undefined, group: emptyGroup, addresses: [], founders: [] };
   const registry = registryOf(view(3, 'a'));
   const known = {
     ...group,

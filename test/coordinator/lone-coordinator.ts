@@ -6,6 +6,7 @@ import { encodeRegistry } from '../../src/coordinator/registry/registry-state.js
 import { RegistryMachine } from '../../src/coordinator/registry-machine.js';
 import { CoordinatorHandle, type CoordinatorOptions } from '../../src/coordinator/runtime.js';
 import type { CoordinatorPush, NodeHeartbeat } from '../../src/gen/keychaindb/v1/coordinator.js';
+import { groupOf } from '../../src/raft/group.js';
 import type { RaftMember, RaftStatus } from '../../src/raft/raft.js';
 import type { Channel } from '../../src/rpc/streams/channel.js';
 import { beatOf } from '../support/heartbeats.js';
@@ -15,7 +16,7 @@ import { registryOf, viewOf } from '../support/views.js';
 /* A real coordinator. Its Raft group and the nodes that it hears are played by the test. */
 
 export const timing = { ...timingDefault, detectionMs: 60_000 };
-const group = { members: [], removed: [] };
+const group = groupOf(new Map([['c1', 'c1:1']]), true);
 
 /** A chain of these nodes, all of them heard, at the usual times; c1 leads the coordinators. */
 export async function leaderOf(ids: readonly string[]) {
@@ -38,10 +39,10 @@ export async function leaderOf(ids: readonly string[]) {
 export function coordinatorOf(
   ids: readonly string[],
   own: Partial<CoordinatorOptions> = {},
-  applied = 0,
+  isCaughtUp = true,
 ) {
   const registry = machineOf(ids);
-  const { raft, status$, onRead } = followerOf(registry, applied);
+  const { raft, status$, onRead } = followerOf(registry, isCaughtUp);
   let aheadMs = 0;
   const coordinator = new CoordinatorHandle({
     raft,
@@ -80,10 +81,11 @@ function machineOf(ids: readonly string[]): RegistryMachine {
 }
 
 /** A follower in a group that commits every proposal, those of one turn one after the other. */
-function followerOf(registry: RegistryMachine, applied: number) {
+function followerOf(registry: RegistryMachine, isCaughtUp: boolean) {
   const status$ = new BehaviorSubject<RaftStatus>({
-    ...{ id: 'c1', role: 'follower', term: 1, leader: 'c2', commit: applied, applied },
-    ...{ last: { generation: 1, index: applied }, first: 1, snapshot: 0, group, isCurrent: false },
+    ...{ id: 'c1', role: 'follower', term: 1, leader: 'c2', commit: 0, applied: 0 },
+    ...{ last: { generation: 1, index: 0 }, first: 1, snapshot: 0, group, isCurrent: false },
+    isCaughtUp,
   });
   const waiting: (() => void)[] = [];
   const decide = (): void => {

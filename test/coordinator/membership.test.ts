@@ -1,11 +1,11 @@
 import t from 'tap';
 import { assertView } from '../../src/coordinator/registry/invariants.js';
-import { keptOutMax, removedMembers } from '../../src/coordinator/registry/membership.js';
+import { removedMembers } from '../../src/coordinator/registry/membership.js';
 import { decide } from '../../src/coordinator/registry/registry.js';
 import { evolve, type RegistryState } from '../../src/coordinator/registry/registry-state.js';
+import { keptOutMax } from '../../src/coordinator/registry/server-table.js';
 import type { RegistryCommand } from '../../src/gen/keychaindb/v1/coordinator.js';
 import { kindOf, nodesOf, removedIn } from '../../src/model/view.js';
-import { strayVote } from '../../src/model/votes.js';
 import { registryOf, view } from '../support/views.js';
 
 /* S3 to S5 in the registry. */
@@ -27,9 +27,9 @@ const add = (id: string): Command => ({
   $case: 'addMember',
   value: { id, address: `${id}:1`, spare: false, learner: true, expectedEpoch: 0 },
 });
-const remove = (id: string, coordinator?: string): Command => ({
+const remove = (id: string): Command => ({
   $case: 'removeMember',
-  value: { id, coordinator, expectedEpoch: 0 },
+  value: { id, expectedEpoch: 0 },
 });
 const promote: Command = { $case: 'promoteLearner', value: { id: 'd', incarnation: 0 } };
 const kinds = ({ view }: RegistryState) => nodesOf(view).map(kindOf).join();
@@ -61,16 +61,4 @@ t.test('a removed id stays out until it is added, also across the upgrade', asyn
 t.test('the view keeps only the newest removed ids', async (t) => {
   const ids = Array.from({ length: keptOutMax + 1 }, (_, count) => `r${count}`);
   t.same(idsOut(after(at(5), ...ids.flatMap((id) => [add(id), remove(id)]))), ids.slice(1));
-});
-
-t.test('a vote is stray if its server is removed, or no full member', async (t) => {
-  const stray = (state: RegistryState, id: string, address: string) =>
-    strayVote(state.view, [{ id, address }]) !== undefined;
-  const removed = after(at(5), remove('c', 'restored'), remove('never-ran', 'never-ran'), add('d'));
-  t.ok(stray(removed, 'restored', 'c:1'));
-  t.ok(stray(removed, 'c-2', 'c:1'), 'taken during the removal');
-  t.ok(stray(removed, 'never-ran', 'x:1'));
-  t.ok(stray(removed, 'd', 'd:1'));
-  t.notOk(stray(removed, 'b-2', 'c:1'), 'another server has moved to the address');
-  t.notOk(stray(after(removed, promote), 'd', 'd:1'));
 });

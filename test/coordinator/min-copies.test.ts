@@ -1,20 +1,14 @@
 import t from 'tap';
 import { recordLevelKnown } from '../../src/base/record-level.js';
 import { factsOf } from '../../src/coordinator/detector/detector.js';
-import { noteServers } from '../../src/coordinator/detector/founders.js';
 import { copiesToKeep, openingMsMax } from '../../src/coordinator/detector/limits.js';
 import { whyTooFewCopies } from '../../src/coordinator/detector/removal.js';
-import { emptyDetector, onHeartbeat } from '../../src/coordinator/detector/state.js';
 import { whyNotRecovered, whyWaits } from '../../src/coordinator/detector/status.js';
 import { assertView } from '../../src/coordinator/registry/invariants.js';
 import { decide } from '../../src/coordinator/registry/registry.js';
 import { evolve } from '../../src/coordinator/registry/registry-state.js';
 import type { ChangeView, RegistryCommand } from '../../src/gen/keychaindb/v1/coordinator.js';
-import {
-  MemberState,
-  type NodeHeartbeat,
-  ServerVote,
-} from '../../src/gen/keychaindb/v1/coordinator.js';
+import { MemberState, type NodeHeartbeat } from '../../src/gen/keychaindb/v1/coordinator.js';
 import { followersOf, servingOf } from '../../src/model/view.js';
 import { evicted, leader, timing } from '../support/detector.js';
 import { beatOf } from '../support/heartbeats.js';
@@ -307,21 +301,6 @@ t.test('an operator gives up no store unless the minimum remains, heard and inta
   t.match(why({ a: 1, c: 1 }), /too few serving members are heard.*bring one of b back/);
   t.match(why(all, { b: damaged }), /the stores of b are damaged/);
   t.equal(why(all, { b: damaged, c: damaged }), '', 'c is no better');
-});
-
-t.test('a cluster gets the minimum of servers when one says that it votes', async (t) => {
-  const due = (vote?: ServerVote) => {
-    const registry = registryOf({ ...view(1, 'a'), records });
-    const detector = emptyDetector(0);
-    onHeartbeat(detector, beatOf('a', { vote }), 0);
-    const group = { coordinators: [], addresses: [], founders: [] };
-    const known = { ...group, registry, isLeader: true, isInformed: true, address: 'a:1' };
-    return noteServers(known, factsOf(registry, detector, timing, 0))?.command?.$case;
-  };
-  t.same(
-    [due(ServerVote.HELD), due(ServerVote.AWAITED), due()],
-    ['noteServers', undefined, undefined],
-  );
 });
 
 /** A short view in which a was reinstated, and b is eligible. */

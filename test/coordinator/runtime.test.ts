@@ -10,7 +10,7 @@ import { MemberState } from '../../src/gen/keychaindb/v1/coordinator.js';
 import { ManualClock } from '../support/manual-clock.js';
 import { refusal } from '../support/refusal.js';
 import { clusterId, registryOf, viewOf } from '../support/views.js';
-import { coordinatorOf, leaderOf, timing } from './lone-coordinator.js';
+import { channelTo, coordinatorOf, leaderOf, timing } from './lone-coordinator.js';
 
 t.test(
   'of the last two that are heard only one goes, though both are asked for at once',
@@ -359,37 +359,6 @@ t.test('a coordinator that has just started does not take silent nodes for gone'
   t.equal(registry.state.view.epoch, 5);
 });
 
-t.test('members are not told before it is known what the log says', async (t) => {
-  const registry = new RegistryMachine();
-  const { coordinator, status$ } = coordinatorOf(['a'], { registry });
-  t.teardown(() => coordinator.close());
-  const unknown = refusal('NO_LEADER');
-  t.throws(() => coordinator.members(), unknown, 'it joins, and has no log yet');
-  const group = {
-    members: [{ id: 'c1', address: 'c1:1', learner: false, seen: true }],
-    removed: [],
-  };
-  const last = { generation: 1, index: 3 };
-  status$.next({ ...status$.value, group, last });
-  t.throws(() => coordinator.members(), unknown);
-  t.throws(() => coordinator.chainStatus(), unknown);
-  status$.next({ ...status$.value, commit: 3, applied: 3 });
-  t.same(coordinator.members().members, []);
-});
-
-t.test('nor what a snapshot says, where the log goes on after it', async (t) => {
-  const snapshot = { generation: 1, index: 40 };
-  const { coordinator, status$, hear, notices } = coordinatorOf(['a'], {}, snapshot.index);
-  t.teardown(() => coordinator.close());
-  t.equal(coordinator.members().members.length, 1, 'it ends with the snapshot');
-  status$.next({ ...status$.value, last: { generation: 1, index: 90 } });
-  t.throws(() => coordinator.members(), refusal('NO_LEADER'));
-  hear('b');
-  t.same(notices, [], 'it may have been added since');
-  status$.next({ ...status$.value, commit: 41, applied: 41 });
-  t.equal(coordinator.members().members.length, 1, 'a leader has told what is committed');
-});
-
 t.test(
   'an incarnation that was heard and never registered does not keep a lower one out',
   async (t) => {
@@ -412,5 +381,41 @@ t.test(
     }
     const { members, others } = registry.state.view;
     t.equal([...members, ...others].find(({ id }) => id === 'b')?.incarnation, 8);
+  },
+);
+
+t.test('S8: a coordinator shows no view before it has caught up', async (t) => {
+  const { coordinator, status$, hear, notices } = coordinatorOf(['a'], {}, false);
+  t.teardown(() => coordinator.close());
+  const shown: string[] = [];
+  const channel = <Message>(note: (message: Message) => unknown) => ({
+    ...channelTo([]),
+    send(message: Message) {
+      note(message);
+      return true;
+    },
+  });
+  coordinator.acceptHeartbeat(channel(({ view }) => view && shown.push(`node ${view.epoch}`)));
+  coordinator.acceptWatch(channel(({ epoch }) => shown.push(`proxy ${epoch}`)));
+  t.same(shown, []);
+  t.throws(() => coordinator.members(), refusal('NO_LEADER'));
+  t.throws(() => coordinator.chainStatus(), refusal('NO_LEADER'));
+  hear('b');
+  t.same(notices, [], 'b may have been added since');
+  status$.next({ ...status$.value, isCaughtUp: true });
+  t.same(shown.sort(), ['node 5', 'proxy 5']);
+  t.equal(coordinator.members().epoch, 5);
+});
+
+t.test(
+  'S8: a coordinator without a leader shows no view once it hears of a newer one',
+  async (t) => {
+    const { coordinator, status$, hear } = coordinatorOf(['a']);
+    t.teardown(() => coordinator.close());
+    status$.next({ ...status$.value, leader: undefined });
+    hear('a', { seenEpoch: 5 });
+    t.equal(coordinator.members().epoch, 5);
+    hear('a', { seenEpoch: 6 });
+    t.throws(() => coordinator.members(), refusal('NO_LEADER'));
   },
 );

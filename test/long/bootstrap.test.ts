@@ -42,18 +42,18 @@ const clusters = {
 
 type Row = readonly [keyof typeof clusters, keyof typeof directories, string];
 
-/** A name: the server votes under it. It is the same for every spelling. */
+/** A member id, with N for its random number: the server votes under it. It is the same for every spelling. */
 const rows: readonly Row[] = [
   ['runs', 'intact', 's3'],
-  ['runs', 'empty', 's3-2'],
-  ['runs', 'without its vote', 's3-2'],
-  ['runs', 'with a damaged vote', 's3-2'],
-  ['runs', 'of the new server s4', 's4'],
+  ['runs', 'empty', 's3-N'],
+  ['runs', 'without its vote', 's3-N'],
+  ['runs', 'with a damaged vote', 's3-N'],
+  ['runs', 'of the new server s4', 's4-N'],
   ['has removed s3', 'intact', 'waits'],
   ['has removed s3', 'empty', 'waits'],
   ['has removed s3', 'without its vote', 'waits'],
   ['has removed s3', 'with a damaged vote', 'waits'],
-  ['has removed s3', 'of the new server s4', 's4'],
+  ['has removed s3', 'of the new server s4', 's4-N'],
   ['has only s1', 'intact', 's3'],
   ['has only s1', 'empty', 'waits'],
   ['has only s1', 'without its vote', 'no vote'],
@@ -77,8 +77,9 @@ async function outcomeOf([cluster, directory]: Row, hasEtcdFlags: boolean): Prom
   world.start(machine);
   await world.pass(8_000);
   const { raft, node } = machine;
-  if (raft?.status.leader !== undefined && isVoter(raft.status.group, raft.id)) return raft.id;
-  const hasClosed = world.coverage.met.has('life: its roles are closed after its removal');
+  if (raft?.status.leader !== undefined && isVoter(raft.status.group, raft.id))
+    return raft.id.replace(/-\d+$/, '-N');
+  const hasClosed = world.coverage.met.has('life: it was removed');
   return node === undefined || hasClosed ? 'waits' : 'no vote';
 }
 

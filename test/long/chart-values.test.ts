@@ -38,6 +38,7 @@ t.test('wrong values are refused, by their names', helm, async (t) => {
   const refusals: Readonly<Record<string, RegExp>> = {
     'replicas=5': /replicas.* not allowed/,
     'members=0': /members.*(minimum|greater)/,
+    'members=8': /members is 8, but at most 7 servers vote/,
     'chainLength=4': /chainLength is 4, but may be at most members, which is 3/,
     'chainLength=-1': /chainLength.*(minimum|greater)/,
     'podZones.keychaindb-0=a': /keychaindb-0, which is no pod.*db-keychaindb-0/,

@@ -107,7 +107,8 @@ const secondDay: Steps = {
 
   async 'a volume and its pod are deleted'(t, { store }) {
     await store.shell('kubectl delete pvc/data-keychaindb-0 pod/keychaindb-0');
-    t.ok((await store.settled(3)).coordinators.some(({ id }) => id === 'keychaindb-0-2'));
+    const { coordinators } = await store.settled(3);
+    t.match(coordinators.find(({ id }) => id === 'keychaindb-0')?.memberId, /^keychaindb-0-\d+$/);
   },
 
   'an upgrade renews the certificates without a restart': (t, places) =>

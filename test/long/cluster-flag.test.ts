@@ -11,12 +11,12 @@ import { needsHistory, previousMain } from '../support/release-builds.js';
 
 const timeoutMs = 30_000;
 
-async function hasVoters(t: Test, lab: Lab, names: readonly string[], what: string): Promise<void> {
+async function allVote(t: Test, lab: Lab, what: string): Promise<void> {
   const client = lab.clientOf('s1');
   await until(what, async () => {
     const { coordinators } = await client.status();
     const voters = coordinators.flatMap((c) => (c.answered && !c.learner ? c.id : `no ${c.id}`));
-    if (voters.sort().join() === names.join()) return true;
+    if (voters.sort().join() === 's1,s2,s3') return true;
     throw new Error(voters.join());
   });
   await t.resolves(lab.ready(), what);
@@ -66,7 +66,7 @@ t.test('one command line serves a whole life, with TLS and users', async (t) => 
   await lab.wipe('s2');
   lab.start('s2');
   await write('one is empty');
-  await hasVoters(t, lab, ['s1', 's2-2', 's3'], 'a lost disk');
+  await allVote(t, lab, 'a lost disk');
 
   const [s2, s3] = [lab.named('s2'), lab.named('s3')];
   const [peer2, peer3] = [lab.peer('s2'), lab.peer('s3')];
@@ -75,7 +75,7 @@ t.test('one command line serves a whole life, with TLS and users', async (t) => 
   await lab.addServer('s3', { grpc: s3.grpc, peer: peer2, flags: ['--workers=2'] });
   lab.list();
   await lab.launch('s2', 's3');
-  await hasVoters(t, lab, ['s1', 's2-2', 's3'], 'swapped addresses');
+  await allVote(t, lab, 'swapped addresses');
   await write('swapped');
 
   await removeMember(lab, 's3');
@@ -84,14 +84,14 @@ t.test('one command line serves a whole life, with TLS and users', async (t) => 
   await lab.kill('s3', 'SIGTERM');
   lab.start('s3');
   await client.addMember('s3', lab.peer('s3'));
-  await hasVoters(t, lab, ['s1', 's2-2', 's3-2'], 'a removed server returns with its data');
+  await allVote(t, lab, 'a removed server returns with its data');
 
   await lab.killAll();
   for (const { id, grpc } of [...lab.processes]) await lab.addServer(id, { grpc });
   await lab.addServer('r1', { flags: ['--spare'] });
   lab.list(['s1', 's2', 's3']);
   await lab.launch();
-  await hasVoters(t, lab, ['s1', 's2-2', 's3-2'], 'new addresses, and a replica');
+  await allVote(t, lab, 'new addresses, and a replica');
   await write('moved');
   for (const id of lab.ids) {
     const reader = lab.clientOf(id);
@@ -116,11 +116,12 @@ t.test(
     await lab.launch();
     await lab.client().put('key', 'value', { timeoutMs });
     lab.list();
+    // An empty server is admitted only when no server of the previous release runs.
     for (const id of ['s3', 's2', 's1']) {
-      await (id === 's3' ? lab.wipe(id) : lab.kill(id, 'SIGTERM'));
+      await (id === 's1' ? lab.wipe(id) : lab.kill(id, 'SIGTERM'));
       lab.named(id).argv = lab.named(id).argv.map((word) => (word === old ? main : word));
       await lab.launch(id);
-      await hasVoters(t, lab, ['s1', 's2', 's3-2'], `${id} has the new flag`);
+      await allVote(t, lab, `${id} has the new flag`);
     }
     t.ok(await lab.clientOf('s3').get('key', { local: true }));
   },

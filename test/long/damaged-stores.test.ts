@@ -66,11 +66,11 @@ function flipInTable(server: LabProcess, at = 2_000): void {
   }
 }
 
-for (const [members, id, founding] of [
-  [2, 's1', '--cluster'],
-  [3, 's1-2', '--cluster'],
-  [2, 's1', '--initial-cluster'],
-  [3, 's1-2', '--initial-cluster'],
+for (const [members, memberId, founding] of [
+  [2, /^s1$/, '--cluster'],
+  [3, /^s1-\d+$/, '--cluster'],
+  [2, /^s1$/, '--initial-cluster'],
+  [3, /^s1-\d+$/, '--initial-cluster'],
 ] as const) {
   t.test(
     `one of ${members} servers with ${founding} and two damaged stores heals in one start`,
@@ -93,7 +93,7 @@ for (const [members, id, founding] of [
       });
       t.match(
         (await cluster.status(s1.id)).coordinators.find((it) => it.address === cluster.peer(s1.id)),
-        { id },
+        { id: /^s1$/, memberId },
       );
       await cluster.kill(s1.id);
       await cluster.launch(s1.id);

@@ -55,7 +55,7 @@ export const groups: Readonly<Record<string, readonly string[]>> = {
     'memory-limit',
     'missing-engine',
   ],
-  upgrade: ['upgrade', 'upgrade-at-rest', 'upgrade-to-servers', 'demo-reopened'],
+  upgrade: ['upgrade', 'upgrade-at-rest', 'upgrade-members', 'upgrade-to-servers', 'demo-reopened'],
   clients: [
     'fuzz',
     'example-service',

@@ -240,13 +240,6 @@ t.test('a coordinator that is never started: added, never caught up, removed', a
     overHttp: ['POST', '/v1/cluster/leader', { id: 'c9' }],
     line: ['cluster', 'transfer', 'c9'],
   });
-  await over({
-    what: 'another one while a new one has not caught up',
-    ...{ reason: 'MEMBER_BEHIND', http: 400, exit: 1 },
-    overGrpc: () => verbs.joinCluster('c10', '127.0.0.1:6', timeoutMs),
-    overHttp: ['POST', '/v1/cluster/members', { id: 'c10', address: '127.0.0.1:6' }],
-    line: ['cluster', 'add', 'c10', '127.0.0.1:6'],
-  });
   await verbs.removeFromCluster('c9', timeoutMs);
   await again({
     what: 'a coordinator that was removed already',

@@ -159,7 +159,7 @@ t.test('five servers keep three copies and five votes', async (t) => {
   const first = await sites.status('three serve', isWhole);
   const zones = chainOf(first).map(({ zone }) => zone);
   t.same(zones.sort(), ['a', 'b', 'c']);
-  t.same(first.copies, { count: 3, minimum: 3, mayStop: five });
+  t.same(first.copies, { count: 3, minimum: 3, mayStop: five, survives: 2 });
   const check = write(t, sites);
 
   const drained = await sites.run('chain', 'drain', 'c1');
@@ -171,7 +171,8 @@ t.test('five servers keep three copies and five votes', async (t) => {
   await sites.stop(lost);
   rmSync(join(sites.dir, lost), { recursive: true });
   await sites.start(lost);
-  const isReplaced = ({ coordinators }: StatusReport) => idsOf(coordinators).includes(`${lost}-2`);
+  const isReplaced = ({ coordinators }: StatusReport) =>
+    coordinators.some(({ id, memberId, learner }) => id === lost && memberId !== lost && !learner);
   const whole = await sites.status('it votes again', (r) => isWhole(r) && isReplaced(r));
 
   for (const id of idsOf(chainOf(whole)).slice(0, 2)) await sites.stop(id);
@@ -187,7 +188,7 @@ t.test('status tells when a witness lets writes have one copy', async (t) => {
   await sites.follow('Two servers and a witness');
   const { servers, copies } = await sites.status('all run', (report) => report.healthy);
   t.match(servers.at(-1), { id: 'w', state: 'voting', role: 'witness' });
-  t.same(copies, { count: 2, minimum: 1, mayStop: ['s1', 's2', 'w'] });
+  t.same(copies, { count: 2, minimum: 1, mayStop: ['s1', 's2', 'w'], survives: 1 });
   const metrics = await (await fetch(`http://${sites.address('w')}/metrics`)).text();
   for (const name of ['witnesses', 'raft_members_outside_chain'])
     t.match(metrics, new RegExp(`^keychaindb_${name}(\\{.*\\})? 1$`, 'm'));

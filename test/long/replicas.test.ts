@@ -1,5 +1,4 @@
 import { execFile } from 'node:child_process';
-import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { Readable } from 'node:stream';
@@ -73,7 +72,6 @@ t.test('a server is a spare if it asks for that, or if the chain is full', async
   ]);
   t.same(advice, []);
   t.same(coordinators.map(({ id }) => id).sort(), members);
-  t.notOk(existsSync(join(lab.dir, 'spare-2', 'coordinator')));
 });
 
 t.test('a replica answers strong reads and watches of etcd’s clients', async (t) => {
@@ -142,10 +140,9 @@ t.test('a spare restarts with its command while the coordinators have no leader'
   await lab.kill('server-2');
   lab.start('spare-2');
   await answers('spare-2', '/livez');
-  t.notOk(existsSync(join(lab.dir, 'spare-2', 'coordinator')));
   for (const id of ['server-2', 'server-3']) lab.start(id);
   await lab.serving(members);
-  await healthy();
+  t.same((await healthy()).coordinators.map(({ id }) => id).sort(), members, 'it gets no vote');
 });
 
 t.test('a spare is removed like any server', async (t) => {
@@ -157,12 +154,9 @@ t.test('a spare is removed like any server', async (t) => {
   );
   await client.setChainLength(0);
   lab.start('spare-2');
-  await answers('spare-2', '/livez');
-  t.notOk(
-    existsSync(join(lab.dir, 'spare-2', 'coordinator')),
-    'and takes no vote when it runs again',
-  );
   await lab.logs('spare-2', /was removed from the cluster/);
+  await answers('spare-2', '/livez');
+  t.same(Object.keys((await client.status()).members).sort(), members, 'it gets no vote');
   t.equal((await ask('spare-2', '/readyz?node')).status, 503);
   await lab.kill('spare-2');
   await client.setChainLength(3);

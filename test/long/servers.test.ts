@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import t from 'tap';
-import { memberIdOf } from '../../src/api/etcd/call.js';
+import { memberNumberIn } from '../../src/model/etcd-numbers.js';
 import { readRun } from '../../src/proxy/routing/route.js';
 import { until } from '../../tools/lab/base/until.js';
 import { runVerb } from '../../tools/lab/processes/restored.js';
@@ -27,18 +27,18 @@ function hasCoordinators(...ids: readonly string[]): Promise<void> {
   });
 }
 
-t.test('servers join a running cluster; the sixth one runs no coordinator', async (t) => {
+t.test('servers join a running cluster; each one votes', async (t) => {
   for (const id of ['server-4', 'server-5', 'server-6']) {
     await lab.addServer(id);
     lab.start(id);
     await lab.serving(lab.ids);
   }
-  const log = await lab.logs('server-1', /"audit":"join".*"change":"node server-6/);
-  await t.resolves(hasCoordinators('server-1', 'server-2', 'server-3', 'server-4', 'server-5'));
+  const log = await lab.logs('server-1', /"audit":"join".*"change":"coordinator server-6/);
+  await t.resolves(hasCoordinators(...lab.ids));
   t.same(
     log.match(/(?<="audit":"join".*"change":")\w+ server-[4-6]/g)?.sort(),
     [
-      ...['coordinator server-4', 'coordinator server-5'],
+      ...['coordinator server-4', 'coordinator server-5', 'coordinator server-6'],
       ...['node server-4', 'node server-5', 'node server-6'],
     ],
     'each join has one line in the audit log',
@@ -67,27 +67,24 @@ t.test('a server that stops ends its watches, and says why', async (t) => {
   lab.signal(id, 'SIGTERM');
   t.match(await watch.text(), '"reason":"SHUTTING_DOWN"');
   await lab.gone(id);
+  await lab.launch(id);
 });
 
-// The sixth server stays down meanwhile: it may take any vote that is free, if only for a moment.
 t.test('a server that lost its disk takes its place again', async (t) => {
-  const five = lab.ids.filter((id) => id !== 'server-6');
+  const client = lab.clientOf('server-1');
+  const number = memberNumberIn(await client.members(), 'server-2');
   await lab.kill('server-2');
-  await lab.serving(five.filter((id) => id !== 'server-2'));
+  await lab.serving(lab.ids.filter((id) => id !== 'server-2'));
   await lab.wipe('server-2');
-  lab.start('server-2');
-  await lab.serving(five);
-  await t.resolves(
-    hasCoordinators('server-1', 'server-2-2', 'server-3', 'server-4', 'server-5'),
-    'its coordinator has a new name: the vote of the old one is lost',
-  );
-  await lab.launch('server-6');
-  await lab.serving(lab.ids);
+  await lab.launch('server-2');
+  const view = await lab.serving(lab.ids);
+  await t.resolves(hasCoordinators(...lab.ids), 'status shows it under its name');
+  t.match(view.servers?.retired, [{ name: 'server-2', memberId: 'server-2' }]);
+  t.equal(memberNumberIn(view, 'server-2'), number, "it keeps its number in etcd's API");
 });
 
 t.test('the death of the server with the leading coordinator fails no request', async (t) => {
-  const report = await lab.status('server-1', ({ leader }) => leader !== '');
-  const leader = report.leader === 'server-2-2' ? 'server-2' : report.leader;
+  const { leader } = await lab.status('server-1', (report) => report.leader !== '');
   await lab.kill(leader);
   await lab.serving(lab.ids.filter((id) => id !== leader));
   lab.start(leader);
@@ -98,9 +95,11 @@ t.test('the death of the server with the leading coordinator fails no request', 
 t.test('a server is removed for good, unless that costs the majority', async (t) => {
   const { grpc } = lab.named('server-1');
   const remove = (id: string, at = grpc) => runVerb('member', 'remove', id, '--endpoints', at);
-  const post = (call: string, id: string) =>
-    lab.json('server-1', `/v3/cluster/member/${call}`, { ID: memberIdOf(id) });
   const client = lab.client({ endpoints: [grpc], timeoutMs: 30_000 });
+  const post = async (call: string, id: string) =>
+    lab.json('server-1', `/v3/cluster/member/${call}`, {
+      ID: memberNumberIn(await client.members(), id),
+    });
   const roles = async (): Promise<readonly string[]> => {
     const { members, others } = await client.members();
     const nodes = [...members, ...others].map(({ id }) => id);
@@ -115,6 +114,11 @@ t.test('a server is removed for good, unless that costs the majority', async (t)
   t.match(await post('remove', 'server'), { message: 'etcdserver: member not found' });
   t.match(await post('add', 'server'), { message: 'etcdserver: given member URLs are invalid' });
 
+  await t.rejects(
+    runVerb('cluster', 'remove', 'server-6', '--endpoints', grpc),
+    /server-6 is a server.*member remove server-6/,
+  );
+
   await remove('server-6');
   await lab.logs('server-6', /stays out/);
   await runVerb('member', 'add', 'server-6', lab.peer('server-6'), '--endpoints', grpc);
@@ -123,7 +127,7 @@ t.test('a server is removed for good, unless that costs the majority', async (t)
   await remove('server-2', lab.named('server-2').grpc);
   await lab.logs('server-2', /stays out/);
   const four = 'server-1,server-3,server-4,server-5';
-  t.same(await roles(), [four, four], 'also through itself, and with a renamed coordinator');
+  t.same(await roles(), [four, four], 'also through itself, and with a replaced disk');
   t.match(await post('remove', 'server-5'), { members: { length: 3 } });
 
   await lab.kill('server-4');

@@ -19,11 +19,13 @@ const clock = new SkippingClock();
 const user = { user: 'ann', password: 'the-secret-of-ann' };
 const client = clientFor(t, { endpoints: [first.grpc], clock, ...user });
 
-t.test('reads reach all servers, also one that joins later', async () => {
+t.test('reads reach all servers, also one that joins later', async (t) => {
   const ids = lab.processes.map(({ id }) => id);
   await readUntilAt(client, clock, ids);
   const id = 'server-4';
   await lab.addServer(id);
+  const admin = clientFor(t, { endpoints: [first.grpc], user: 'root', password: 'secret' });
+  await admin.addMember(id, lab.peer(id));
   lab.start(id);
   await lab.serving([...ids, id]);
   await readUntilAt(client, clock, [id]);

@@ -29,12 +29,12 @@ function startWith(lab: Lab, id: string, ...flags: readonly string[]) {
   return run(program, words, { timeout: timeoutMs });
 }
 
-async function hasVoters(lab: Lab, names: RegExp): Promise<void> {
+async function hasVoters(lab: Lab, names: string): Promise<void> {
   const client = lab.clientOf('s1');
   await until(`the voters are ${names}`, async () => {
     const { coordinators } = await client.status();
     const voters = coordinators.map((c) => (c.answered && !c.learner ? c.id : `no ${c.id}`));
-    if (names.test(voters.sort().join())) return true;
+    if (voters.sort().join() === names) return true;
     throw new Error(voters.join());
   });
 }
@@ -63,14 +63,14 @@ t.test('a witness founds, votes, replaces its disk, is removed and returns', asy
     await lab.serving(['s1', 's2']);
   }
 
-  await hasVoters(lab, /^s1-2,s2-2,w-2$/);
+  await hasVoters(lab, 's1,s2,w');
 
   await command(lab, 'member', 'remove', 'w');
   await lab.logs('w', /w: it was removed from the cluster/);
-  await hasVoters(lab, /^s1-2,s2-2$/);
+  await hasVoters(lab, 's1,s2');
   t.equal((await client.members()).witness, undefined, 'it stays out');
   await command(lab, 'member', 'add', 'w', lab.peer('w'));
-  await hasVoters(lab, /^s1-2,s2-2,w-3$/);
+  await hasVoters(lab, 's1,s2,w');
   for (const id of lab.ids) t.equal(await textOf(lab, id), 'down');
 
   await Promise.all([lab.kill('w', 'SIGTERM'), lab.kill('s2', 'SIGINT')]);
@@ -82,7 +82,7 @@ t.test('a witness founds, votes, replaces its disk, is removed and returns', asy
   await t.rejects(startWith(lab, 'w', list, '--witness', '--workers=2'), /leave out --workers/);
   lab.named('w').env = { KEYCHAINDB_WORKERS: '2' };
   await lab.launch('s2', 'w');
-  await hasVoters(lab, /^s1-2,s2-2,w-3$/);
+  await hasVoters(lab, 's1,s2,w');
 });
 
 t.test('a witness follows a recovery, whether it is down or runs', async (t) => {
@@ -96,7 +96,7 @@ t.test('a witness follows a recovery, whether it is down or runs', async (t) => 
   await lab.launch('w');
   t.match(lab.log('w'), /w joins the cluster \w+, which replaces its former one/);
   await lab.launch('s2', 'r1');
-  await hasVoters(lab, /^s1-\d,s2-\d,w-\d$/);
+  await hasVoters(lab, 's1,s2,w');
   t.equal(await textOf(lab, 'key'), 'kept');
 
   // The list of the witness does not name the replica.
@@ -105,10 +105,10 @@ t.test('a witness follows a recovery, whether it is down or runs', async (t) => 
   await run(process.execPath, [main, 'recover', '--yes', '--no-backup', at]);
   await until('w votes in the second successor', async () => {
     const { coordinators } = await lab.clientOf('r1').status();
-    return coordinators.some(({ id, learner }) => id.startsWith('w-') && !learner);
+    return coordinators.some(({ id, learner }) => id === 'w' && !learner);
   });
   await lab.launch('s1', 's2');
-  await hasVoters(lab, /^r1-\d,s1-\d,s2-\d,w-\d$/);
+  await hasVoters(lab, 'r1,s1,s2,w');
   t.equal(await textOf(lab, 'key'), 'kept');
 });
 
@@ -150,7 +150,7 @@ t.test('a server restored from a file waits until the witness is emptied', async
   lab.start('w');
   await lab.ready();
   await lab.serving(['s1', 's2']);
-  await hasVoters(lab, /^s1(-\d)?,s2,w(-\d)?$/);
+  await hasVoters(lab, 's1,s2,w');
   t.equal(await textOf(lab, 'key'), 'saved');
   t.match(await lab.clientOf('s1').members(), { minCopies: 2, witness: { id: 'w' }, others: [] });
 });

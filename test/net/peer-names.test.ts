@@ -35,16 +35,16 @@ function resolveBy(t: Test, lookup: () => Promise<Found>): void {
   Object.assign(dns, { lookup });
 }
 
-/** It refuses a call without an address. */
+/** It refuses a call without a level. */
 async function serve(t: Test, handshake: Handshake, address?: string) {
   const methods = [
     stream(RaftService.messages, (_call, channel) => ({
       message: (message) => void channel.send(message),
       closed: () => undefined,
     })),
-    unary(RaftService.probeAddress, (_call, request) => {
-      if (request.address === '') throw new KeychainError('BAD_REQUEST', 'no address');
-      return { isReachable: true };
+    unary(RaftService.prepareRecords, (_call, { records }) => {
+      if (records === 0) throw new KeychainError('BAD_REQUEST', 'no level');
+      return {};
     }),
   ];
   const listener = await listenWith(methods, { handshake, ...(address && { address }) });
@@ -52,8 +52,8 @@ async function serve(t: Test, handshake: Handshake, address?: string) {
   return listener;
 }
 
-function ask(network: SocketNetwork, at: string, address = at): Promise<string> {
-  return network.call(at, RaftService.probeAddress, { address }, { timeoutMs: 10_000 }).then(
+function ask(network: SocketNetwork, at: string, records = 1): Promise<string> {
+  return network.call(at, RaftService.prepareRecords, { records }, { timeoutMs: 10_000 }).then(
     () => 'answer',
     (error: Error) => error.message,
   );
@@ -138,7 +138,7 @@ t.test('streams and calls hang up on another server, and follow the name', async
   const dialer = network.dialer(RaftService.messages);
   t.equal(await echoOf(dialer, address), 'c answers at 127.0.0.1 in place of b');
   t.match(await ask(network, address), 'c answers in place of b');
-  t.match(await ask(network, address, ''), 'c answers in place of b', 'its error is not passed on');
+  t.match(await ask(network, address, 0), 'c answers in place of b', 'its error is not passed on');
   t.same(own.peers.working, {});
 
   resolveBy(t, async () => at('127.0.0.2'));

@@ -2,8 +2,7 @@ import t from 'tap';
 import { admittedIn } from '../../src/raft/admission.js';
 import { isBlank } from '../../src/raft/durable-record.js';
 import { mayLead } from '../../src/raft/election.js';
-import { isVoter, votersOf } from '../../src/raft/group.js';
-import { learnerSilenceMs } from '../../src/raft/limits.js';
+import { isVoter } from '../../src/raft/group.js';
 import { currentGroup, emptyDurable, type RaftEvent } from '../../src/raft/state.js';
 import { check } from '../../tools/lab/base/check.js';
 import { adding, electionMs, Group, type Member, removing } from '../../tools/lab/raft/group.js';
@@ -154,26 +153,6 @@ t.test('a folder of 0.1.0, which founded no group, is not empty once it has vote
   t.equal(isBlank(durable), false);
 });
 
-t.test('a learner that stays silent gives way to the next join', async (t) => {
-  const group = founded(['m1', 'm2', 'm3']);
-  const m1 = group.member('m1');
-  const change = (token: number, id: string): string | undefined => {
-    m1.change(token, adding(id));
-    group.settle();
-    group.pass(2 * electionMs);
-    return m1.resolved.get(token);
-  };
-  group.pass(2 * electionMs);
-  group.start('m4');
-  group.member('m4').crash();
-  group.start('m5');
-  t.equal(change(1, 'm4'), 'did group');
-  t.equal(change(2, 'm5'), 'MEMBER_BEHIND', 'm4 may still come');
-  group.pass(learnerSilenceMs);
-  t.same([change(3, 'm5'), change(4, 'm5')], ['CHANGE_PENDING', 'did group']);
-  t.same(votersOf(currentGroup(m1.state.durable).group), ['m1', 'm2', 'm3', 'm5']);
-});
-
 /** m1 led alone, added m2, and they committed E. Then m1 begins again with an empty log, and m2 as its sponsor. */
 function sponsored(): { readonly group: Group; readonly before: readonly RaftEvent[] } {
   const group = new Group(1);
@@ -225,6 +204,14 @@ t.test('it does not stand while its log ends in a group in which it was alone', 
   group.member('m2').crash();
   group.pass(10 * electionMs);
   t.equal(group.leader, undefined);
+});
+
+t.test('nor does it take such a log for an older copy', async (t) => {
+  const { group, before } = sponsored();
+  beginAgain(group, before);
+  group.pass(20 * electionMs);
+  const [m1, m2] = [group.member('m1'), group.member('m2')];
+  t.same([m1.hasForgotten, m1.applied], [false, m2.applied]);
 });
 
 t.test('it votes for its sponsor only', async (t) => {

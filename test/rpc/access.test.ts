@@ -161,11 +161,11 @@ const callersOf: Readonly<Record<string, string>> = {
   'Server/Reclaim': forData,
   'Raft/Messages': 'server coordinator',
   'Raft/PrepareRecords': 'server coordinator',
-  'Raft/ProbeAddress': 'server coordinator',
   'Raft/Meet': 'server coordinator',
   'KeyExchange/GetKey': 'server coordinator node proxy',
   'KeyExchange/GetPublicKey': 'server coordinator node proxy',
   'Coordinator/Heartbeat': 'server node',
+  'Coordinator/Hello': 'server coordinator',
   'Coordinator/WatchViews': processes,
   'Coordinator/GetMembers': processes,
   'Coordinator/ChainStatus': processes,
@@ -181,7 +181,6 @@ const callersOf: Readonly<Record<string, string>> = {
   'Coordinator/SetChainLength': forOperators,
   'Coordinator/SetMinCopies': forOperators,
   'Coordinator/SetChainZones': forOperators,
-  'Coordinator/AddWitness': forOperators,
   'Coordinator/ChangeEtcdMember': forOperators,
   'Coordinator/JoinCluster': forOperators,
   'Coordinator/RemoveFromCluster': forOperators,
@@ -264,7 +263,7 @@ const named: ReadonlyMap<string, (id: string) => unknown> = new Map([
 
 t.test('the guard of an address for clients sees all that is left to it', async (t) => {
   const guarded = methods.filter(({ path }) => ruleFor(path)?.isForOperators === true);
-  t.equal(guarded.length, 21);
+  t.equal(guarded.length, 20);
   // The guard asks the chain only about unary calls.
   t.same(
     guarded.filter(({ requestStream, responseStream }) => requestStream || responseStream),

@@ -120,6 +120,29 @@ t.test('the previous and the next release are understood, on either side', async
 });
 
 t.test(
+  'after the upgrade only the nodes and proxies of the previous release are heard',
+  async (t) => {
+    const upgraded = side('server s1', current);
+    const { address } = await accepting(t, upgraded);
+    t.equal(await ask(address, side('server s2', previous)), 'done');
+    upgraded.handshake.isUpgraded = true;
+    for (const process of ['server s2', 'coordinator c2']) {
+      const remedy = new RegExp(`^VERSION_UNKNOWN: .*; upgrade ${process}$`);
+      t.match(await ask(address, side(process, previous)), remedy);
+    }
+    for (const process of ['node n1', 'proxy p1'])
+      t.equal(await ask(address, side(process, previous)), 'done');
+    t.equal(await ask(address, side('server s2', current)), 'done');
+    const older = await accepting(t, side('server s3', previous));
+    t.match(
+      await exchange(older.address, upgraded),
+      /^closed: .*upgrade server s3/,
+      'if it is dialed',
+    );
+  },
+);
+
+t.test(
   'an accepting process refuses another major version before anything is handled',
   async (t) => {
     for (const [dials, accepts] of [

@@ -30,9 +30,10 @@ function waits(servers: Script, machine: Machine, why: RegExp): Promise<void> {
   return servers.until(`${machine.id} waits: ${why}`, () => why.test(machine.whyWaiting), wait);
 }
 
+/** The voters. A drawn member id is shown as `s1-new`. */
 function groupAt({ raft }: Machine): string | undefined {
   return raft?.status.group.members
-    .map(({ id }) => id)
+    .flatMap(({ id, learner }) => (learner ? [] : id.replace(/-\d+$/, '-new')))
     .sort()
     .join();
 }
@@ -54,25 +55,18 @@ t.test(
     const first = servers.machines.find(({ raft }) => raft !== undefined) ?? s1;
     servers.changeDisk(first);
     await startAll(servers);
-    t.equal(first.raft?.id, `${first.id}-2`);
+    t.match(first.raft?.id, new RegExp(`^${first.id}-\\d+$`));
   },
 );
 
-t.test(
-  'a sole founder that has lost its disk founds nothing while the others call it',
-  async (t) => {
-    const { servers, s1 } = planned();
-    s1.flags = { names: ['s1'] };
-    await startAll(servers);
-    servers.changeDisk(s1);
-    servers.start(s1);
-    await t.resolves(waits(servers, s1, /belongs to a cluster and calls this address/));
-    s1.flags = {};
-    servers.crash(s1, true);
-    await startAll(servers);
-    t.equal(groupAt(s1), 's1-2,s2,s3');
-  },
-);
+t.test('a sole founder that has lost its disk joins the others that call it', async (t) => {
+  const { servers, s1 } = planned();
+  s1.flags = { names: ['s1'] };
+  await startAll(servers);
+  servers.changeDisk(s1);
+  await startAll(servers);
+  t.equal(groupAt(s1), 's1-new,s2-new,s3-new');
+});
 
 t.test('two empty servers wait, and a disk that returns ends the wait', async (t) => {
   const { servers, s1, s2, s3 } = await founded();
@@ -81,10 +75,12 @@ t.test('two empty servers wait, and a disk that returns ends the wait', async (t
   await t.resolves(waits(servers, s3, /no majority .* `keychaindb recover`/));
   servers.changeDisk(s2, s2.formerDisk);
   await startAll(servers);
-  t.equal(groupAt(s1), 's1,s2,s3-2');
+  t.equal(groupAt(s1), 's1,s2,s3-new');
+  const former = ['s3', s3.raft?.id];
   servers.changeDisk(s3, s3.formerDisk);
   await startAll(servers);
-  t.equal(groupAt(s1), 's1,s2,s3-3', 'a replaced store never votes again');
+  t.equal(groupAt(s1), 's1,s2,s3-new');
+  t.notOk(former.includes(s3.raft?.id), 'a replaced store never votes again');
 });
 
 t.test('three servers become one, and three again', async (t) => {
@@ -107,10 +103,10 @@ t.test('three servers become one, and three again', async (t) => {
     );
   }
   await startAll(servers);
-  t.equal(groupAt(s1), 's1,s2-2,s3-2');
+  t.equal(groupAt(s1), 's1,s2-new,s3-new');
 });
 
-t.test('a server without a vote takes a free one, without a restart', async (t) => {
+t.test('six servers become two', async (t) => {
   const servers = new Script(1, { servers: { count: 0 } });
   const [s1, s6] = [servers.add(), servers.add('s6')];
   const leaving = ['s2', 's3', 's4', 's5'].map((id) => servers.add(id));
@@ -152,12 +148,13 @@ t.test('a join that cannot finish blocks no other', async (t) => {
   t.equal(servers.ghost.decided && everyoneIn(servers.ghost.decided).length, 3);
   await done(servers, servers.operator().joinCluster('s4', s5.address, 1_000));
   await startAll(servers, [s1, s2, s3, s5]);
-  t.equal(groupAt(s1), 's1,s2,s3,s5');
+  t.equal(groupAt(s1), 's1,s2,s3,s5-new');
 });
 
-t.test('the leader finishes a removal whose coordinator has got only to the view', async (t) => {
+t.test('the leader takes the vote of a server that the view has lost', async (t) => {
   const { servers, s1, s3 } = await founded();
   servers.crash(s3, true);
+  await servers.pass(3_000);
   const operator = s1.role('coordinator').coordinator?.operator;
   const request = { id: 's3', expectedEpoch: 0, coordinator: 's3' };
   await done(servers, operator?.removeMember(request, 1_000) ?? Promise.reject());
@@ -165,7 +162,7 @@ t.test('the leader finishes a removal whose coordinator has got only to the view
   t.equal(groupAt(s1), 's1,s2');
 });
 
-t.test('a server gets its vote after its copy, and before its place in the chain', async (t) => {
+t.test('a server gets its vote after its copy', async (t) => {
   const servers = new Script(1, { servers: { count: 1 } });
   await servers.begin();
   const s2 = servers.add();
@@ -175,10 +172,9 @@ t.test('a server gets its vote after its copy, and before its place in the chain
     if (node?.learner) steps.add('learner');
     if (s2.node?.state.replica.isCurrent) steps.add('copy');
     if (groupAt(servers.named('s1')) !== 's1') steps.add('vote');
-    if (servers.ghost.decided?.members.length === 2) steps.add('chain');
   });
   await startAll(servers);
-  t.same([...steps], ['learner', 'copy', 'vote', 'chain']);
+  t.same([...steps], ['learner', 'copy', 'vote']);
 });
 
 t.test('the first view of servers lists all founders, at the newest record level', async (t) => {

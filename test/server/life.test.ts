@@ -51,10 +51,9 @@ const [separate, unserved] = [{ isServer: false }, { isServed: false }];
 const noVote = { type: 'noVote', deadline: now } as const;
 const [blocked, closed] = [{ type: 'Blocked' }, { type: 'Closed' }] as const;
 const signalled = { type: 'Signalled', leaves: true } as const;
-const voteAdded = { type: 'voteAdded', name: 's1-2' } as const;
-const removed = { type: 'voteLost', cause: 'removed' } as const;
-const rolledBack = { type: 'voteLost', cause: 'rolledBack' } as const;
-const closes = (restart: Restart, leaves: boolean) => job('closeRoles', { leaves, restart });
+const retired = { type: 'retired', isRemoved: false } as const;
+const rolledBack = { type: 'rolledBack' } as const;
+const closes = (restart: Restart) => job('closeRoles', { leaves: false, restart });
 
 table('the data directory decides how a life begins', [
   ['inspecting', { type: 'Started' }, 'inspecting', job('inspect')],
@@ -80,17 +79,13 @@ table('the data directory decides how a life begins', [
   ['empty', { type: 'BackupRestored' }, 'inspecting', job('inspect'), unserved],
   ['inspecting', inspected({ isRemoved: true }), 'removed', job('awaitReturn')],
   ['removed', { type: 'Admitted' }, 'inspecting', job('inspect'), unserved],
-  ['removed', { type: 'Admitted' }, 'inspecting', job('end', { how: 'restart' })],
-  ['opening', { type: 'Listening' }, 'joining', job('completeMembership')],
+  ['opening', { type: 'Listening' }, 'running', job('checkMembership')],
   ['opening', { type: 'Listening' }, 'running', [], separate],
-  ['joining', { type: 'Placed', hasVote: true }, 'running', job('awaitRemoval')],
-  ['joining', { type: 'Placed', hasVote: false }, 'voteless', job('takeFreeVote')],
 ]);
 
 table('a blocked job runs again, unless a lost vote waits in vain', [
-  ['joining', blocked, 'joining', timer(250)],
-  ['joining', { type: 'TimerFired' }, 'joining', job('completeMembership')],
-  ['voteless', blocked, 'voteless', timer(1_000)],
+  ['running', blocked, 'running', timer(500)],
+  ['running', { type: 'TimerFired' }, 'running', job('checkMembership')],
   ['empty', blocked, 'empty', timer(200, true)],
   ['empty', { ...blocked, isLasting: true }, 'empty', timer(2_200)],
   [noVote, blocked, 'noVote', timer(500)],
@@ -105,25 +100,22 @@ table('a blocked job runs again, unless a lost vote waits in vain', [
 ]);
 
 table('a restart waits until clients are served, and the first one counts', [
-  ['voteless', needs(voteAdded), 'restarting', closes(voteAdded, true)],
-  ['joining', needs(removed), 'restarting', closes(removed, true)],
-  ['running', needs(rolledBack), 'restarting', closes(rolledBack, false)],
+  ['running', needs(retired), 'restarting', closes(retired)],
+  ['running', needs(rolledBack), 'restarting', closes(rolledBack)],
   ['opening', needs(rolledBack), 'restarting', [], unserved],
   [restarting(rolledBack), { type: 'Listening' }, 'restarting', [], unserved],
-  [restarting(rolledBack), { type: 'Served' }, 'restarting', closes(rolledBack, false), unserved],
-  [restarting(rolledBack), needs(voteAdded), 'restarting', []],
-  [restarting(voteAdded), closed, 'inspecting', job('end', { how: 'restart' })],
-  [restarting({ type: 'removed' }), closed, 'removed', job('awaitReturn')],
+  [restarting(rolledBack), { type: 'Served' }, 'restarting', closes(rolledBack), unserved],
+  [restarting(rolledBack), needs(retired), 'restarting', []],
+  [restarting(retired), closed, 'inspecting', job('end', { how: 'restart' })],
 ]);
 
 table('a signal closes everything once, and no restart follows', [
   ['running', signalled, 'stopping', job('closeRoles', { leaves: true })],
-  ['joining', { ...signalled, leaves: false }, 'stopping', job('closeRoles', { leaves: false })],
-  [restarting(voteAdded), signalled, 'stopping', []],
-  [restarting(voteAdded), signalled, 'stopping', job('closeRoles', { leaves: true }), unserved],
-  ['removed', signalled, 'stopping', job('closeProbes')],
+  ['running', { ...signalled, leaves: false }, 'stopping', job('closeRoles', { leaves: false })],
+  [restarting(retired), signalled, 'stopping', []],
+  [restarting(retired), signalled, 'stopping', job('closeRoles', { leaves: true }), unserved],
   ['stopping', signalled, 'stopping', []],
-  ['stopping', needs(voteAdded), 'stopping', []],
+  ['stopping', needs(retired), 'stopping', []],
   ['stopping', { type: 'Served' }, 'stopping', [], unserved],
   ['stopping', closed, 'stopped', job('end', { how: 'stopped' })],
 ]);
@@ -146,12 +138,12 @@ t.test(
 );
 
 t.test('a change of phase is an event', async (t) => {
-  t.same(lifeStep(stateIn(restarting({ type: 'removed' })), closed, now).events, [
+  t.same(lifeStep(stateIn(restarting(retired)), closed, now).events, [
     {
       type: 'PhaseChanged',
       from: 'restarting',
-      to: 'removed',
-      why: 'its roles are closed after its removal',
+      to: 'inspecting',
+      why: 'its roles are closed',
     },
   ]);
 });
@@ -160,10 +152,10 @@ t.test('an input without a transition fails an assertion', async (t) => {
   const wrong: readonly (readonly [Plain, LifeInput])[] = [
     ['empty', { type: 'Listening' }],
     ['empty', signalled],
-    ['running', needs(voteAdded)],
-    ['running', blocked],
+    ['opening', needs(retired)],
+    ['opening', blocked],
     ['running', closed],
-    ['empty', needs({ type: 'removed' })],
+    ['empty', needs(retired)],
   ];
   for (const [phase, input] of wrong)
     t.throws(() => lifeStep(stateIn(phase), input, now), /an input has a transition/, phase);

@@ -11,6 +11,7 @@ import {
 } from '../../src/server/recovery-plan.js';
 
 const clusterId = Buffer.from('old');
+const successorId = Buffer.alloc(16, 'new');
 const ids = ['a', 'b', 'c', 'd', 'e'];
 const group = {
   members: ids.map((id) => ({ id, address: `${id}:1`, learner: false, seen: true })),
@@ -95,7 +96,7 @@ t.test('a server without a quorum follows the newest successor of its own cluste
   const heir = (...names: string[]): Survivor => {
     const recoveredFrom = { recoveries: [], clusterIds: names.map((name) => Buffer.from(name)) };
     const view = { ...viewOf(9, 'e'), lineage: names.length, recoveredFrom };
-    return { ...survivor('e', 1), clusterId: Buffer.from('new'), view };
+    return { ...survivor('e', 1), clusterId: successorId, view };
   };
   const followed = (...answers: Survivor[]) => successorIn({ clusterId, answers })?.view?.lineage;
   t.equal(followed(a, heir('old'), heir('old', 'later')), 2);
@@ -115,7 +116,7 @@ t.test('writes from after a recovery keep the servers in their cluster', async (
     { clusterId, at, storeId: Buffer.from('e'), last: { generation: 1, index: 5 } },
   ];
   const view = { ...viewOf(9, 'e'), recoveredFrom: { clusterIds: [clusterId], recoveries } };
-  const successor = { ...survivor('e', 5), clusterId: Buffer.from('new'), view, wallMs: 2 * at };
+  const successor = { ...survivor('e', 5), clusterId: successorId, view, wallMs: 2 * at };
   const follows = ({ index = 9, lastAt = at + 1, serving = 'ab', skewMs = 0 }): boolean => {
     const other = {
       ...survivor('a', index, { lastAt: lastAt + skewMs }),
@@ -138,7 +139,7 @@ t.test('writes from after a recovery keep the servers in their cluster', async (
 
 t.test('a recovery beside silent servers allows for their clocks', async (t) => {
   const timeWith = (...mayRun: string[]) =>
-    foundSuccessor({ clusterId, answers: [a, b] }, a, Buffer.from('new'), 60_000, mayRun).view
+    foundSuccessor({ clusterId, answers: [a, b] }, a, successorId, 60_000, mayRun).view
       ?.recoveredFrom?.recoveries[0]?.at;
   t.equal(timeWith('a:1', 'b:1'), 60_000, 'the others are known to be down');
   t.equal(timeWith('a:1', 'c:1'), 55_000);
@@ -179,8 +180,7 @@ t.test('a successor keeps zones and votes, and gives votes to the zone of a repl
   const [members, others] = [first.members.map(placed), first.others.map(placed)];
   const view = { ...first, members, others, zones: { names: ['east'], outsideIds: [] } };
   const successorAt = (kept: Survivor) =>
-    foundSuccessor({ clusterId, answers: [{ ...kept, view }] }, kept, Buffer.from('new'), 0, [])
-      .view;
+    foundSuccessor({ clusterId, answers: [{ ...kept, view }] }, kept, successorId, 0, []).view;
   const kindOf = ({ spare, surplus }: Member) => (surplus ? 'surplus' : spare ? 'replica' : 'full');
   const nodesAt = (kept: Survivor): string =>
     nodesOf(successorAt(kept))

@@ -87,34 +87,40 @@ export class OldCluster {
     });
   }
 
-  /** Restarts servers at the same time, and waits until all serve again. */
+  /** Restarts servers at the same time, and waits until all that ran serve again. */
   async restart(ids: readonly string[], program: string, signal: NodeJS.Signals): Promise<void> {
     const { lab } = this;
-    const before = (await lab.serving(lab.ids)).members.filter(({ id }) => ids.includes(id));
+    const running = lab.ids.filter((id) => lab.shouldRun(id));
+    const before = (await lab.serving(running)).members.filter(({ id }) => ids.includes(id));
     await Promise.all(ids.map((id) => lab.kill(id, signal)));
-    await this.#launch(ids, program);
+    await this.launch(ids, program);
     await lab.until(`${ids} are back`, ({ members }) =>
       before.every((was) =>
         members.some((m) => m.id === was.id && m.incarnation > was.incarnation),
       ),
     );
-    await lab.serving(lab.ids);
+    await lab.serving(running);
   }
 
-  async join(id: string, program = main): Promise<void> {
+  async join(id: string): Promise<void> {
     const { lab } = this;
     await lab.addServer(id);
     if (this.login.length > 0 && lab.tls === undefined) {
       for (const other of lab.ids) if (other !== id) await lab.logs(other, /peer port is closed/);
       await this.command('chain', 'add', id, lab.peer(id));
     }
-    await this.#launch([id], program);
+    await this.launch([id], main);
     await this.lab.serving(this.lab.ids);
   }
 
-  #launch(ids: readonly string[], program: string): Promise<void> {
-    for (const server of ids.map((id) => this.lab.named(id)))
-      server.argv = server.argv.with(1, program);
+  /** The server runs this program from its next start on. */
+  install(id: string, program: string): void {
+    const server = this.lab.named(id);
+    server.argv = server.argv.with(1, program);
+  }
+
+  launch(ids: readonly string[], program: string): Promise<void> {
+    for (const id of ids) this.install(id, program);
     return this.lab.launch(...ids);
   }
 

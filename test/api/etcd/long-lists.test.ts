@@ -73,7 +73,7 @@ function ask(asked: Partial<RangeRequest>, sorts = new SortMemory(undefined), on
     clock,
     sorts,
     named: { revision: 0 },
-    memberId: '1',
+    name: 's1',
     view: () => undefined,
   };
   const origin = new PlainCall('grpc', newConnection());

@@ -20,7 +20,7 @@ function range(key: string, fields: Partial<RangeRequest> = {}): unknown {
     handler: { executeNow },
     clock: new ManualClock(),
     limits: {},
-    memberId: '1',
+    name: 's1',
     view: () => undefined,
     named: { revision: 0 },
   };

@@ -41,7 +41,7 @@ function serverThatNamed(revision: number, { isStalled = false, refusal = '' } =
     named,
     clock: new ManualClock(),
     limits: {},
-    memberId: '1',
+    name: 's1',
     view: () => undefined,
   };
   return { ways, named, call: new EtcdCall(context as never) };

@@ -5,6 +5,7 @@ import { Coverage } from '../../../tools/lab/sim/coverage.js';
 import { ErringOperator } from '../../../tools/lab/sim/erring-operator.js';
 import { isComplete } from '../../../tools/lab/sim/founding.js';
 import type { Machine } from '../../../tools/lab/sim/machine.js';
+import { snapshotOf } from '../../../tools/lab/sim/reverts.js';
 import { Script } from '../../../tools/lab/sim/script.js';
 import { seed } from '../../support/seed.js';
 
@@ -62,24 +63,19 @@ story('a server stops, is removed, and returns', {}, async (world) => {
   stop();
   await stopped();
   await complete(world);
+  s3.host?.life$.subscribe((event) => {
+    if (event.type === 'PhaseChanged' && event.to === 'restarting') stop();
+  });
   await world.done(
     's3 is removed',
     world.operator().removeMember({ id: 's3', expectedEpoch: 0 }, 3_000),
   );
-  await takes(world, 'its roles are closed after its removal');
-  stop();
   await stopped();
   world.start(s3);
-  await takes(world, 'its stored view keeps it out');
+  await takes(world, 'it was removed');
   world.histories.newest.changes.asksToAdd('s3');
   await world.done('s3 may join', world.operator().readmitMember({ id: 's3' }, 3_000));
-  s3.host?.life$.subscribe((event) => {
-    if (event.type === 'PhaseChanged' && event.to === 'restarting') stop();
-  });
-  await stopped();
   await complete(world);
-  world.start(world.add('s4', { isSpare: true }));
-  await takes(world, 'it is a replica, or no vote is free');
 });
 
 story('servers lose their votes', {}, async (world) => {
@@ -106,13 +102,17 @@ story(
   begin,
 );
 
-story('a server loses its vote while it is down', {}, async (world) => {
+story('the disk of a server goes back to a snapshot', {}, async (world) => {
   await begin(world);
-  const s3 = world.named('s3');
-  world.crash(s3, false);
-  await world.done('its vote is removed', world.operator().removeFromCluster('s3', 10_000));
-  world.start(s3);
-  await takes(world, 'its vote was removed or rolled back');
+  const follower = world.machines.findLast((each) => each !== world.leader?.machine) as Machine;
+  const snapshot = snapshotOf(world, follower);
+  world.crash(follower, false);
+  await world.pass(1_000);
+  await complete(world);
+  world.crash(follower, true);
+  snapshot()?.();
+  world.start(follower);
+  await takes(world, 'its vote was rolled back');
   await complete(world);
 });
 

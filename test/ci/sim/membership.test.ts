@@ -56,7 +56,7 @@ for (const cause of copyCauses) {
   }
 }
 
-t.test('the machine that replaces one of five gets its vote', async (t) => {
+t.test('the machine that replaces one of five votes without a restart', async (t) => {
   const cluster = new Script(3, { servers: { count: 5 } });
   await cluster.begin();
   const [lost, added] = [cluster.named('s2'), cluster.add()];
@@ -64,15 +64,56 @@ t.test('the machine that replaces one of five gets its vote', async (t) => {
   cluster.start(added);
   const serves = () => servingOf(cluster.ghost.decided).some(({ id }) => id === added.id);
   await cluster.until('s6 serves', serves);
-  t.equal(added.raft, undefined, 'five have a vote');
+  const { process } = added;
   await cluster.done(
     's2 is removed',
     cluster.operator().removeMember({ id: lost.id, expectedEpoch: 0 }, 2_000),
   );
   const left = cluster.machines.filter((machine) => machine !== lost);
   await cluster.until('s6 votes', () => isComplete(cluster, left));
+  t.equal(added.process, process);
   for (const id of ['s1', 's3']) cluster.crash(cluster.named(id), true);
   await t.resolves(cluster.written(), 'two failures do not stop it');
+});
+
+/** Returns what sets s1 back to the time when it was alone. */
+async function grow(cluster: Script) {
+  const s1 = cluster.named('s1');
+  await cluster.begin();
+  const revert = snapshotOf(cluster, s1)();
+  for (const id of ['s2', 's3']) cluster.start(cluster.add(id));
+  await Core.all(cluster).recover();
+  await cluster.until('all vote', () => isComplete(cluster));
+  return async () => {
+    cluster.crash(s1, true);
+    revert?.();
+    cluster.answers.floors.clear();
+    cluster.start(s1);
+    await cluster.until('s1 gives way', () => cluster.coverage.met.has('lone voter outgrown'));
+  };
+}
+
+t.test('a copy of a lone server gives way to calls for its successor', async (t) => {
+  const cluster = new Script(5, { servers: { count: 1 } });
+  const bootCopy = await grow(cluster);
+  const s1 = cluster.named('s1');
+  cluster.crash(s1, true);
+  Object.assign(s1.role('coordinator'), { disk: undefined });
+  cluster.start(s1);
+  await cluster.until('s1 has another id', () => isComplete(cluster) && s1.raft?.id !== 's1');
+  await t.resolves(bootCopy());
+  await cluster.finish();
+});
+
+t.test('a copy of a lone server that was removed since asks the listed servers', async (t) => {
+  const cluster = new Script(6, { servers: { count: 1 } });
+  const bootCopy = await grow(cluster);
+  const removal = cluster.operator().removeMember({ id: 's1', expectedEpoch: 0 }, 5_000);
+  await cluster.done('s1 is removed', removal);
+  await cluster.pass(10_000);
+  cluster.named('s1').flags = { names: ['s1', 's2', 's3'] };
+  await t.resolves(bootCopy());
+  await cluster.written();
 });
 
 t.test('of two servers, none acknowledges alone', async (t) => {

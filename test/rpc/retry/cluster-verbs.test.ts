@@ -1,7 +1,11 @@
 import t from 'tap';
 import { noBytes, toHex } from '../../../src/base/bytes.js';
 import { type Clock, systemClock } from '../../../src/base/clock.js';
-import { CoordinatorService, View } from '../../../src/gen/keychaindb/v1/coordinator.js';
+import {
+  CoordinatorService,
+  HelloRequest,
+  View,
+} from '../../../src/gen/keychaindb/v1/coordinator.js';
 import { SocketNetwork } from '../../../src/net/dial/network.js';
 import { Handshake } from '../../../src/rpc/handshake.js';
 import { type Definition, unary as unaryMethod } from '../../../src/rpc/method.js';
@@ -98,9 +102,9 @@ const asked: Readonly<Record<string, (verbs: ClusterVerbs, ms: number) => Promis
   setChainLength: (verbs, ms) => verbs.setChainLength({ length: 3, expectedEpoch: 0 }, ms),
   setMinCopies: (verbs, ms) => verbs.setMinCopies({ count: 2, expectedEpoch: 0 }, ms),
   setChainZones: (verbs, ms) => verbs.setChainZones({ zones: ['a'], expectedEpoch: 0 }, ms),
-  addWitness: (verbs, ms) => verbs.addWitness({ id: 'w', address: 'a:3' }, ms),
   changeEtcdMember: (verbs, ms) =>
     verbs.changeEtcdMember({ id: '1', node: '', change: undefined }, ms),
+  hello: (verbs, ms) => verbs.call(CoordinatorService.hello, HelloRequest.decode(noBytes), ms),
   joinCluster: (verbs, ms) => verbs.joinCluster('c4', 'a:2', ms),
   removeFromCluster: (verbs, ms) => verbs.removeFromCluster('c4', ms),
   transferLeadership: (verbs, ms) => verbs.transferLeadership('', ms),
