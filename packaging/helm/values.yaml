@@ -5,7 +5,7 @@ image: keychaindb:0.8.0
 imagePullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# Servers that vote and store each write, behind the service NAME. Three tolerate the loss of one, five of two.
+# Servers that vote and store each write, behind the service NAME. At most seven: three tolerate the loss of one, five of two, seven of three.
 members: 3
 # How many of the members a write waits for, such as 3 of 5. The others keep their votes, and step in when one fails. Jobs run
 # `keychaindb chain length`. 0: all members, unless you set a length by hand. It must be at least a majority of the members.

@@ -7,7 +7,7 @@ import { setTimeout } from 'node:timers/promises';
 
 const { name, members, length, ifRunning } = JSON.parse(process.argv[1]);
 const pods = Array.from({ length: members }, (_, number) => `${name}-${number}`);
-const votesWanted = Math.min(members, 5);
+const votesWanted = Math.min(members, 7);
 const pollMs = 2_000;
 
 /** Returns undefined if the command fails. It prints its own error. */

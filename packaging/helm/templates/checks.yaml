@@ -4,6 +4,10 @@
   {{- fail (printf "%s can't name pods and services: choose a release name that begins with a letter, has no dot, and makes it at most 44 characters long" $name) }}
 {{- end }}
 
+{{- /* A cluster that has more members already keeps them. */}}
+{{- if and .Release.IsInstall (gt (int .Values.members) 7) }}
+  {{- fail (printf "members is %d, but at most 7 servers vote: lower members, and raise readReplicas" (int .Values.members)) }}
+{{- end }}
 {{- with .Values.chainLength }}
   {{- if gt (int .) (int $.Values.members) }}
     {{- fail (printf "chainLength is %d, but may be at most members, which is %d: raise members, or lower chainLength (0 puts all members in the chain)" (int .) (int $.Values.members)) }}
