@@ -9,6 +9,7 @@ import { connect } from '../../src/client/client.js';
 import { MemberState } from '../../src/gen/keychaindb/v1/coordinator.js';
 import { until } from '../../tools/lab/base/until.js';
 import { Lab, main, servingIds } from '../../tools/lab/processes/cluster.js';
+import { startLab } from '../support/labs.js';
 import { refusal } from '../support/refusal.js';
 
 /* Three members and two spares: the spares answer reads, and stand in for members. */
@@ -100,6 +101,13 @@ t.test('a replica answers strong reads and watches of etcd’s clients', async (
 });
 
 t.test('a replica checks the newest rights', async (t) => {
+  // Users close a cluster for good, and the later tests need an open one.
+  const lab = await startLab(t, { servers: 1 });
+  const group = ['--cluster', `server-1=${lab.peer('server-1')}`];
+  await lab.addServer('spare-1', { group, flags: ['--spare'] });
+  await lab.launch('spare-1');
+  const client = lab.client({ timeoutMs: 10_000 });
+  await client.put('before', 'users');
   const as = (user: string, id: string) => {
     const user_ = connect({ endpoints: [lab.named(id).grpc], user, password: `${user}-secret` });
     t.teardown(() => user_.close());
@@ -112,12 +120,11 @@ t.test('a replica checks the newest rights', async (t) => {
   await client.auth.grantRole('ann', 'reader');
   await client.auth.enable();
   const [root, ann] = [as('root', 'server-1'), as('ann', 'spare-1')];
-  t.equal((await ask('spare-1', '/v1/keys/before')).status, 401);
+  t.equal((await fetch(`http://${lab.named('spare-1').http}/v1/keys/before`)).status, 401);
   t.ok(await ann.get('before'));
   await t.rejects(ann.get('etcd'), refusal('NOT_PERMITTED'));
   await root.auth.revokeRole('ann', 'reader');
   await t.rejects(ann.get('before'), refusal('NOT_PERMITTED'));
-  await root.auth.disable();
 });
 
 t.test('a spare stands in for a dead member until that is back', async (t) => {
