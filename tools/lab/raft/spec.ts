@@ -152,7 +152,9 @@ export class RaftSpec {
   #oneChange(id: string, { durable }: RaftState, block: LogBlock): void {
     const after = groupIn(block);
     if (after === undefined) return;
-    const before = durable.groups.findLast(({ index }) => index < block.end.index)?.group;
+    const former = durable.groups.findLast(({ index }) => index < block.end.index);
+    // A member that a sponsor refills begins with the group of that time, which does not precede the first entry.
+    const before = durable.sponsor !== undefined && former?.index === 0 ? undefined : former?.group;
     // A member that joins knows of no group before the first one in the log.
     if (before === undefined || before.members.length === 0) return;
     const ids = new Set([...before.members, ...after.members].map((m) => m.id));
