@@ -169,9 +169,18 @@ export class Metrics {
     return (await (await this.#registry()).getMetricsAsJSON()) as unknown as MetricSamples;
   }
 
-  #registry(): Promise<Registry> {
-    this.#catalogue.registry ??= load(this.#catalogue);
-    return this.#catalogue.registry;
+  /** A server answers scrapes before its roles have defined their metrics. */
+  async #registry(): Promise<Registry> {
+    this.#catalogue.registry ??= load(this.#catalogue.own);
+    const registry = await this.#catalogue.registry;
+    for (const { sources, ...definition } of this.#catalogue.defined.values()) {
+      if (registry.getSingleMetric(definition.name) !== undefined) continue;
+      const get = async () => ({ ...definition, values: sources.flatMap((read) => read()) });
+      const metric = { ...definition, get };
+      // The registry's type demands the library's own class, but these objects have all that it uses.
+      registry.registerMetric(metric as unknown as Parameters<Registry['registerMetric']>[0]);
+    }
+    return registry;
   }
 
   #add(definition: Definition, read: () => Reading): void {
@@ -192,7 +201,7 @@ function labelsOf({ service, instance }: Instance): Labels {
 }
 
 /** Loads the library at the first request: a starting process has other things to load. */
-async function load({ own, defined }: Catalogue): Promise<Registry> {
+async function load(own: Instance): Promise<Registry> {
   const { collectDefaultMetrics, Counter, Registry } = await import('@prometheus-io/client');
   const registry = new Registry();
   registry.setDefaultLabels(labelsOf(own));
@@ -212,12 +221,6 @@ async function load({ own, defined }: Catalogue): Promise<Registry> {
   // These gauges have names of counters, which promtool refuses. The gauges without `_total` show the same by type.
   for (const name of ['handles', 'requests', 'resources']) {
     registry.removeSingleMetric(`nodejs_active_${name}_total`);
-  }
-  for (const { sources, ...definition } of defined.values()) {
-    const get = async () => ({ ...definition, values: sources.flatMap((read) => read()) });
-    const metric = { ...definition, get };
-    // The registry's type demands the library's own class, but these objects have all that it uses.
-    registry.registerMetric(metric as unknown as Parameters<Registry['registerMetric']>[0]);
   }
   return registry;
 }

@@ -39,3 +39,12 @@ t.test('the roles of one process share its metrics, each with its own labels', a
   t.equal(text.match(/^# TYPE keychaindb_view_epoch /gm)?.length, 1);
   t.equal(text.match(/^process_cpu_seconds_total/gm)?.length, 1);
 });
+
+t.test('a role that starts after the first scrape shows its metrics', async (t) => {
+  const own = { service: 'keychaindb-server', instance: 's1' };
+  const metrics = Metrics.ofProcess(own, '1.0.0', new Traces(own));
+  t.notMatch(await metrics.text(), 'keychaindb_view_epoch');
+  const node = metrics.ofRole({ service: 'keychaindb-node', instance: 's1' });
+  node.gauge('keychaindb_view_epoch', 'An epoch.', () => 7);
+  t.match(await metrics.text(), 'keychaindb_view_epoch{role="node",id="s1"} 7');
+});
