@@ -1,7 +1,7 @@
-import type { EntryId } from '../gen/keychaindb/v1/log.js';
+import type { EntryId, RaftSnapshot } from '../gen/keychaindb/v1/log.js';
 import type { RaftMessage } from '../gen/keychaindb/v1/raft.js';
 import { isAlone, votersOf } from './group.js';
-import { currentGroup, isUpToDate, type RaftState, sponsorOf } from './state.js';
+import { currentGroup, isUpToDate, type RaftState, snapshotId, sponsorOf } from './state.js';
 
 /*
  * A copy of a directory from the time when its member was the only voter needs nobody's vote, so no leader ever checks it (decision 18).
@@ -25,10 +25,25 @@ export function aloneSince({ id, durable }: RaftState): EntryId | undefined {
 }
 
 /** Does this log have a second voter from after the sender, by its own word, has become the only one? */
-export function isFromOlderCopy({ durable }: RaftState, message: RaftMessage): boolean {
-  if (message.aloneSince === undefined) return false;
-  const hasOtherVoter = votersOf(currentGroup(durable).group).some((id) => id !== message.from);
-  return hasOtherVoter && isUpToDate(durable.log.last, message.aloneSince);
+export function isFromOlderCopy(state: RaftState, said: RaftMessage): boolean {
+  const { from, aloneSince, message } = said;
+  if (aloneSince === undefined) return false;
+  const { durable } = state;
+  const voters = votersOf(currentGroup(durable).group).filter((id) => id !== from);
+  if (voters.length > 0 && isUpToDate(durable.log.last, aloneSince)) return true;
+  // A copy that has compacted its log names a later entry. Only its snapshot could then replace this log.
+  const snapshot = message?.$case === 'snapshotRequest' ? message.value.snapshot : undefined;
+  return snapshot !== undefined && isAhead(state, snapshot) && !voters.every(hasHad(snapshot));
+}
+
+/** A leader's snapshot of this kind covers every entry that is committed in this log. */
+function isAhead({ durable, commit }: RaftState, snapshot: RaftSnapshot): boolean {
+  const { index, generation } = snapshotId(snapshot);
+  return index > commit && durable.log.termAt(index) !== generation;
+}
+
+function hasHad({ group }: RaftSnapshot): (id: string) => boolean {
+  return (id) => group?.removed.includes(id) || group?.members.some((m) => m.id === id) || false;
 }
 
 /** Has the sender got its vote after this member, by its own log, has become the only voter? */
