@@ -55,7 +55,9 @@ export function useEditing({ name, stored, takeDraft, reload }: EditingOptions):
   const [done, setDone] = useState<Editing['done']>();
   const action = useAction();
   useEffect(() => {
-    if (draft?.isSaved && draft.base <= storedRevision) setDraft(undefined);
+    // An effect runs late: the user may have begun the next draft.
+    if (draft?.isSaved && draft.base <= storedRevision)
+      setDraft((now) => (now === draft ? undefined : now));
   }, [draft, storedRevision]);
 
   const isChanged = draft !== undefined && draft.isSaved === undefined;
