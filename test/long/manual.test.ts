@@ -53,7 +53,7 @@ async function run(machine: string, commands: string): Promise<{ code: number; o
   // A progress bar is overwritten from the first column on.
   const lines = stdout.split(/\r?\n/).map((line) => line.split('\u001b[1G').at(-1));
   const output = stripVTControlCharacters(lines.join('\n'))
-    .replaceAll(/^still waiting.*/gm, '')
+    .replaceAll(/^(still waiting|asking the servers).*/gm, '')
     .replaceAll(join(root, 'keychaindb'), 'keychaindb')
     .replaceAll(new RegExp(`${dir}(/s\\d|/${own})?`, 'g'), '')
     .replaceAll(
