@@ -14,6 +14,9 @@ export const protocolVersion: ProtocolVersion = { major: 1, minor: 7 };
 /** A rolling upgrade starts from this release. */
 const previous = { release: '0.7.0', major: 1, minor: 6 } as const;
 
+/** The first minor version whose coordinators read record level 6. */
+const minorOfMemberIds = 7;
+
 /** A process, and the version that it says it speaks. */
 export interface Speaker {
   /** Role and id, e.g. `node n1`; host:port if it doesn't say. */
@@ -40,7 +43,7 @@ export function isTooOld(version: string): boolean {
 
 /**
  * Why nothing is exchanged with `peer`; undefined if both can work together.
- * @param isUpgraded the coordinators' log may have records that the previous release would misread
+ * @param isUpgraded the coordinators' log may have records of level 6
  */
 export function whyRefused(
   own: { readonly process: string; readonly version: ProtocolVersion },
@@ -51,7 +54,7 @@ export function whyRefused(
   if (version === undefined) return undefined;
   const { major, minor } = versionIn(version);
   const mayVote = /^(server|coordinator) /.test(peer.process);
-  const isLeftBehind = isUpgraded && mayVote && minor === previous.minor;
+  const isLeftBehind = isUpgraded && mayVote && minor < minorOfMemberIds;
   if (major === own.version.major && !isTooOld(version) && !isLeftBehind) return undefined;
   const ownVersion = versionText(own.version);
   const isPeerOlder = major <= own.version.major;
