@@ -38,6 +38,8 @@ export interface GroupOptions {
 
 /** Milliseconds that another coordinator may take to answer with its status. */
 const statusMs = 500;
+/** Coordinators that are no servers, with those whose join has failed. The leader dials each one. */
+const separateMax = 64;
 
 /** The verbs about the coordinators themselves, which any coordinator answers. All reject with KeychainError. */
 export class CoordinatorGroup {
@@ -50,6 +52,13 @@ export class CoordinatorGroup {
   /** Returns when the new coordinator is a member that has no vote yet; it gets one when it has caught up. */
   async join(id: string, address: string, timeoutMs: number): Promise<void> {
     checkMember(id, address);
+    const separate = this.#options.raft.status.group.members.filter(
+      (m) => m.id !== id && nameOf(this.#view, m.id) === undefined,
+    );
+    if (separate.length >= separateMax) {
+      const message = `there are ${separateMax} separate coordinators, which is the limit: \`keychaindb cluster remove\` one first`;
+      throw new KeychainError('BAD_REQUEST', message);
+    }
     const value = { id, address, learner: true, seen: false };
     await this.#change({ $case: 'add', value }, timeoutMs);
   }

@@ -20,3 +20,17 @@ t.test('a hand-over that fails names the coordinator that did not take over', as
     await t.rejects(group.transfer(to, 100), error);
   }
 });
+
+t.test('a group takes at most 64 separate coordinators', async (t) => {
+  const members = Array.from({ length: 64 }, (_, n) => ({ id: `c${n}`, address: `c${n}:1` }));
+  const change = async () => ({ type: 'applied' });
+  const group = new CoordinatorGroup({
+    raft: { id: 'c1', status: { group: { members } }, change } as unknown as RaftMember,
+    registry: new RegistryMachine(),
+    clock: new ManualClock(),
+    version: '',
+    askStatus: () => Promise.reject(new Error('not asked here')),
+  });
+  await t.rejects(group.join('c64', 'c64:1', 100), { message: /64 .* the limit/ });
+  await t.resolves(group.join('c63', 'c63:1', 100), 'a member may ask again');
+});
