@@ -103,7 +103,7 @@ async function runServerOnce(flags: ServerFlags, signal: StopSignal): Promise<nu
     timing: timingOf(flags),
     peers,
     coordinator: { ...raftOf(flags), cluster, beforeFounding },
-    node: { ...nodeOf({ ...flags, join: true }), archive, needsKey: guardsClients(flags) },
+    node: { ...nodeOf({ ...flags, join: false }), archive, needsKey: guardsClients(flags) },
     proxy: { ...proxyOf(flags), clientUrls: flags.advertiseClientUrls },
   };
   const end = await serve(config, (flags.workers ?? 1) > 1 ? { ...host, workers } : host, signal);

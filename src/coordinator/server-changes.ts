@@ -38,7 +38,7 @@ export async function answerHello(
   const { command, replaced, needsProbe } = verdict;
   if (needsProbe && (await prober.probe(hello.address, probeMs)) !== 'accepted') {
     const message = `no coordinator can connect to it at ${hello.address} yet. A new name may take a minute to resolve; if this lasts, correct --advertise or its entry in --cluster, or open the firewall`;
-    throw new KeychainError('NOT_SERVING', message);
+    throw new KeychainError('NOT_SERVING', message, { unreached: hello.address });
   }
   // A witness sends no heartbeats, and a node none while it opens its store.
   if (replaced !== undefined && (await group.answers(replaced)))

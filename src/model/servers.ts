@@ -1,4 +1,5 @@
 import { recordLevelOfMemberIds } from '../base/record-level.js';
+import { commandLine } from '../base/shell-command.js';
 import type { RetiredServer, ServerEntry, View } from '../gen/keychaindb/v1/coordinator.js';
 import type { GroupMember, RaftGroup } from '../gen/keychaindb/v1/log.js';
 import { kindOf, listedIn, nodesOf, removedIn } from './view.js';
@@ -74,4 +75,21 @@ export function hasAllVoters(view: View): boolean {
  */
 export function newMemberId(name: string, random: Uint8Array): string {
   return `${name}-${Buffer.from(random).readUIntBE(0, 5)}`;
+}
+
+/** A server or node as it asks for a place. */
+export interface Applicant {
+  readonly name: string;
+  /** host:port at which the others reach it. */
+  readonly address: string;
+  readonly spare?: boolean | undefined;
+}
+
+export function addCommand({ name, address, spare }: Applicant): string {
+  return commandLine(['member', 'add', ...(spare ? ['--spare'] : [])], [name, address]);
+}
+
+/** S5: what a removed server says to its log, to health checks and to clients. */
+export function removalNotice(server: Applicant): string {
+  return `it was removed from the cluster, and stays out. Stop it, or let it join again with \`${addCommand(server)}\``;
 }

@@ -42,7 +42,7 @@ export async function refuseLostFolder(
   own: FreshCoordinator,
 ): Promise<readonly ClusterStatusResponse[]> {
   const { id, dataDir, remedy, ask } = own;
-  const { answers } = await askAll(addressesOf(own), (address) => ask(address, askMs));
+  const answers = await askAll(addressesOf(own), (address) => ask(address, askMs));
   if (answers.some((answer) => hasVoted(answer, own))) {
     for (const address of new Set(answers.map(({ members }) => members[id] ?? ''))) {
       await refuseTwin(own, address);

@@ -8,12 +8,14 @@ import {
   type GetPublicKeyResponse,
   KeyExchangeService,
 } from '../gen/keychaindb/v1/key.js';
+import { addCommand } from '../model/servers.js';
 import type { Endpoint, Listener } from '../net/http/endpoint.js';
 import type { KeyRing } from '../rpc/key-ring.js';
 import { type Method, unary } from '../rpc/method.js';
+import type { Intent } from './bootstrap/intent.js';
 import type { Host } from './host.js';
 import { Recipient, wrap } from './key-wrap.js';
-import { addCommand, type Named, WaitReason } from './waiting.js';
+import { WaitReason } from './waiting.js';
 
 /** Milliseconds that a process may take to show its public key, and to answer GetKey. The latter includes three dials back. */
 const [showMs, giveMs] = [1_000, 2_000];
@@ -22,11 +24,7 @@ const shareMs = 200;
 /** Milliseconds for which a process that has got its first key spreads it, before it ends the streams of those that lack it. */
 const spreadMs = 500;
 
-interface Own extends Named {
-  /** host:port on which it listens for its peers; empty: it has no peer port. */
-  readonly listen: string;
-  readonly isServer: boolean;
-}
+type Own = Pick<Intent, 'id' | 'address' | 'listen' | 'isServer' | 'wantsSpare'>;
 
 /** K1, K3: draws, fetches and gives the cluster key. Without a ring it does nothing: certificates then keep strangers out. */
 export class KeyExchange {
@@ -157,7 +155,11 @@ export class KeyExchange {
     const { hex: ours } = this.#host.handshake.cluster;
     this.#ring?.forget(address);
     if (theirs === undefined || (ours !== '' && theirs !== ours)) return;
-    const add = addCommand({ ...this.#own, address: this.#address });
+    const add = addCommand({
+      name: this.#own.id,
+      address: this.#address,
+      spare: this.#own.wantsSpare,
+    });
     const remedy =
       unreached === undefined
         ? `A new server needs \`${add}\`, as root`

@@ -1,5 +1,4 @@
 import { KeychainError } from '../base/errors.js';
-import { commandLine } from '../base/shell-command.js';
 import { plain } from '../base/terminal-text.js';
 import { settlingMs } from '../base/timing.js';
 import { ChainService } from '../gen/keychaindb/v1/chain.js';
@@ -23,22 +22,6 @@ import type { Host } from './host.js';
 const newReasonMs = 3_000;
 /** Milliseconds between lines with the same reason. */
 const sameReasonMs = 30_000;
-
-export interface Named {
-  readonly id: string;
-  /** host:port at which the others reach it. */
-  readonly address: string;
-  readonly wantsSpare: boolean;
-}
-
-export function addCommand({ id, address, wantsSpare }: Named): string {
-  return commandLine(['member', 'add', ...(wantsSpare ? ['--spare'] : [])], [id, address]);
-}
-
-/** S5: what a removed server says to its log, to health checks and to clients. */
-export function removalNotice(own: Named): string {
-  return `it was removed from the cluster, and stays out. Stop it, or let it join again with \`${addCommand(own)}\``;
-}
 
 /** Why a server waits. It is logged if the wait lasts, and as a warning if it lasts long. */
 export class WaitReason {

@@ -4,12 +4,12 @@ import { startState, step } from '../../src/coordinator/detector/core.js';
 import { emptyGroup } from '../../src/raft/group.js';
 import { beatOf } from '../support/heartbeats.js';
 import { registryOf, view } from '../support/views.js';
+import { founded } from './server-table.js';
 
 /** What a leader does about the first heartbeat of a node that asks to join. */
-function answerTo(placed: readonly string[] | undefined) {
+function answerTo(placed: readonly string[] | undefined, registry = registryOf(view(3, 'a'))) {
   const state = startState(timingDefault, 0);
   const group = { address: undefined, group: emptyGroup, addresses: [], founders: [] };
-  const registry = registryOf(view(3, 'a'));
   const known = {
     ...group,
     registry,
@@ -27,4 +27,11 @@ t.test('K3: a closed cluster lets a node join only at a placed address', async (
   t.ok(answerTo(undefined).isHeard);
   t.ok(answerTo(['x:1']).isHeard);
   t.match(answerTo(['a:1']), { isHeard: false, said: /keychaindb member add x x:1/ });
+});
+
+t.test('a separate node with the name of a server is told so', async (t) => {
+  t.match(answerTo(undefined, founded('a x')), {
+    isHeard: false,
+    said: /x is the name of a server/,
+  });
 });

@@ -463,7 +463,14 @@ function admit(turn: Turn, from: number, stream: NodeStream, beat: NodeHeartbeat
   const { detector } = state;
   const { registry } = known;
   const { view } = registry;
+  const tell = (notice: string): void => {
+    if (notice !== stream.noticed) push(turn, from, { notice });
+    stream.noticed = notice;
+  };
   if (known.isInformed && isOfOtherDirectory(registry, beat)) {
+    // A separate node says no hello.
+    if (beat.memberId === undefined)
+      tell(`${beat.id} is the name of a server: choose another --id`);
     // It may have been heard before the table was known, and would keep its name from the member.
     if (detector.heard.get(beat.id)?.beat === stream.beat) detector.heard.delete(beat.id);
     stream.beat = undefined;
@@ -474,8 +481,7 @@ function admit(turn: Turn, from: number, stream: NodeStream, beat: NodeHeartbeat
   const wrong = whyUnnamed(registry, beat);
   const taken = whyNameTaken(detector, beat, registered, timing, now);
   const notice = wrong === '' ? noticeFor(known, beat) || taken : wrong;
-  if (notice !== stream.noticed) push(turn, from, { notice });
-  stream.noticed = notice;
+  tell(notice);
   stream.admittedIn = undefined;
   if (notice !== '' && registered === undefined && !mayJoin(known, beat)) return false;
   if (wrong !== '' || isOfOtherCluster(registry, beat)) return false;

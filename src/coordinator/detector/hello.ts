@@ -1,9 +1,15 @@
 import { KeychainError } from '../../base/errors.js';
 import { recordLevelOfMemberIds } from '../../base/record-level.js';
-import { commandLine } from '../../base/shell-command.js';
 import type { AdmitServer, HelloRequest } from '../../gen/keychaindb/v1/coordinator.js';
 import type { GroupMember, RaftGroup } from '../../gen/keychaindb/v1/log.js';
-import { hasMemberIds, nameOf, retiredIds, serverNamed, voteOf } from '../../model/servers.js';
+import {
+  addCommand,
+  hasMemberIds,
+  nameOf,
+  retiredIds,
+  serverNamed,
+  voteOf,
+} from '../../model/servers.js';
 import { isAnnounced, listedIn, nodesOf } from '../../model/view.js';
 import { admitServer, isExpectedAt } from '../registry/admit-server.js';
 import type { RegistryDecision } from '../registry/decision.js';
@@ -60,14 +66,8 @@ export function judgeHello(
   if (events.length === 0 || (isUpgraded && !hasMemberIds(view))) return { type: 'placed' };
   const known = nameOf(view, memberId);
   if (known === undefined && !isInGroup && placed?.has(address) === false) {
-    const add = commandLine(
-      ['member', 'add', ...(hello.spare ? ['--spare'] : [])],
-      [name, address],
-    );
-    throw new KeychainError(
-      'MEMBER_NOT_FOUND',
-      `the cluster is closed. A new server needs \`${add}\`, as root`,
-    );
+    const why = `the cluster is closed. A new server needs \`${addCommand(hello)}\`, as root`;
+    throw new KeychainError('MEMBER_NOT_FOUND', why);
   }
   const replaces = known === undefined && !!(replaced ?? serverNamed(view, name)?.memberId);
   const hasRun = nodesOf(view).some(({ id, incarnation }) => id === name && incarnation > 0);

@@ -6,8 +6,8 @@ import {
   MemberState,
   type NodeHeartbeat,
 } from '../../gen/keychaindb/v1/coordinator.js';
-import { serverNamed } from '../../model/servers.js';
-import { isKeptOut, isSameStart, isServing, kindOf } from '../../model/view.js';
+import { addCommand, serverNamed } from '../../model/servers.js';
+import { everyoneIn, isKeptOut, isSameStart, isServing, kindOf } from '../../model/view.js';
 import { whyFull, wrongMember } from '../registry/member-name.js';
 import { removedMembers } from '../registry/membership.js';
 import { highestIncarnation, type RegistryState } from '../registry/registry-state.js';
@@ -16,14 +16,14 @@ import type { DetectorState, Known } from './state.js';
 /* What a coordinator answers to a node that it does not take in. */
 
 export function isMember({ view }: RegistryState, id: string): boolean {
-  return all(view).some((m) => m.id === id);
+  return everyoneIn(view).some((m) => m.id === id);
 }
 
 /** S6: does the heartbeat come from another directory than the table has for its name? Its server learns why from its `Hello`. */
 export function isOfOtherDirectory({ view }: RegistryState, beat: NodeHeartbeat): boolean {
   const server = serverNamed(view, beat.id);
   if (server !== undefined) return server.memberId !== (beat.memberId ?? '');
-  return beat.memberId !== undefined && !all(view).some((m) => m.id === beat.id);
+  return beat.memberId !== undefined && !everyoneIn(view).some((m) => m.id === beat.id);
 }
 
 /** Was this process registered, and has it lost its place for ever? It may not know, if it has missed the views. */
@@ -44,7 +44,7 @@ export function isOfOtherCluster(
 
 /** Why a node with an invalid id or address is ignored; '' for a member that an earlier version has let in with both. */
 export function whyUnnamed({ view }: RegistryState, { id, address }: NodeHeartbeat): string {
-  if (all(view).some((m) => m.id === id && m.address === address)) return '';
+  if (everyoneIn(view).some((m) => m.id === id && m.address === address)) return '';
   const wrong = wrongMember(id, address);
   return wrong === undefined ? '' : `this node is not admitted: ${wrong.message}`;
 }
@@ -58,8 +58,8 @@ export function noticeFor(known: Known, beat: NodeHeartbeat): string {
     return `${id}'s data directory belongs to cluster ${toHex(clusterId)}, these coordinators to ${toHex(registry.clusterId)}: use another --data-dir`;
   }
   if (isMember(registry, id)) {
-    const user = all(registry.view).find((m) => m.address === address && m.id !== id);
-    const isThere = all(registry.view).some((m) => m.address === address && m.id === id);
+    const user = everyoneIn(registry.view).find((m) => m.address === address && m.id !== id);
+    const isThere = everyoneIn(registry.view).some((m) => m.address === address && m.id === id);
     if (user === undefined || isThere) return whyNoSpare(registry, beat);
     return `${address} is the address of member ${user.id}: start ${id} with another --listen, unless ${user.id} has moved`;
   }
@@ -67,7 +67,7 @@ export function noticeFor(known: Known, beat: NodeHeartbeat): string {
   const full = whyFull(registry.view);
   if (full !== '') return `${id} is not admitted: ${full}`;
   if (mayJoin(known, beat) && !wasRemoved) return '';
-  return `${id} is not a member of the chain: ${commandLine(['member', 'add', ...(beat.spare ? ['--spare'] : [])], [id, address])}`;
+  return `${id} is not a member of the chain: ${addCommand({ name: id, address, spare: beat.spare })}`;
 }
 
 /** K3: the cluster key alone admits nobody. A copy of a member's disk has it, too. */
@@ -76,13 +76,10 @@ export function mayJoin({ placed }: Known, { join, address }: NodeHeartbeat): bo
 }
 
 function whyNoSpare({ view }: RegistryState, { id, address, spare }: NodeHeartbeat): string {
-  if (spare !== true || all(view).some((m) => m.id === id && kindOf(m) === 'replica')) return '';
-  const remedy = `${commandLine(['member', 'remove'], [id])}, then ${commandLine(['member', 'add', '--spare'], [id, address])}`;
+  if (spare !== true || everyoneIn(view).some((m) => m.id === id && kindOf(m) === 'replica'))
+    return '';
+  const remedy = `${commandLine(['member', 'remove'], [id])}, then ${addCommand({ name: id, address, spare })}`;
   return `${id} stays a full member in spite of --spare; to change that: ${remedy}`;
-}
-
-function all({ members, others }: RegistryState['view']): readonly Member[] {
-  return [...members, ...others];
 }
 
 /**

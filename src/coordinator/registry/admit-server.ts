@@ -1,6 +1,14 @@
 import { commandLine } from '../../base/shell-command.js';
 import type { AdmitServer, HelloRequest, View } from '../../gen/keychaindb/v1/coordinator.js';
-import { hasAllVoters, nameOf, retiredIn, serverNamed, votersMax } from '../../model/servers.js';
+import {
+  addCommand,
+  hasAllVoters,
+  nameOf,
+  removalNotice,
+  retiredIn,
+  serverNamed,
+  votersMax,
+} from '../../model/servers.js';
 import { etcdMembersOf, isAnnounced, isKeptOut, listedIn, nodesOf } from '../../model/view.js';
 import { changed, isSo, type RegistryDecision, refused, stale } from './decision.js';
 import { isChainFull, whyFull } from './member-name.js';
@@ -45,17 +53,14 @@ function removal(name: string): string {
 
 /** S5. A machine that was removed or replaced must not take the place of its successor, whenever that one is silent. */
 function whyNotAdmitted(view: View, hello: HelloRequest): RegistryDecision | undefined {
-  const { name, address, formerId, onlyReplaces, spare } = hello;
+  const { name, address, formerId, onlyReplaces } = hello;
   if (isExpectedAt(view, hello)) return undefined;
   if (onlyReplaces) return refused('MEMBER_NOT_FOUND', `the cluster has no ${name} at ${address}`);
-  const add = `\`${commandLine(['member', 'add', ...(spare ? ['--spare'] : [])], [name, address])}\``;
   const holder = listedIn(view).findLast(({ id }) => id === name);
   if (holder === undefined) {
     const former = retiredIn(view).find(({ memberId }) => memberId === formerId && formerId !== '');
-    if (![name, former?.name ?? name].some((id) => isKeptOut(view, { id, address })))
-      return undefined;
-    const why = `it was removed from the cluster, and stays out. Stop it, or let it join again with ${add}`;
-    return refused('MEMBER_REMOVED', why);
+    const isOut = [name, former?.name ?? name].some((id) => isKeptOut(view, { id, address }));
+    return isOut ? refused('MEMBER_REMOVED', removalNotice(hello)) : undefined;
   }
   if (isAnnounced(view, address)) {
     const why = `it was added as a new member, but the member at ${holder.address} has the name ${name}: choose another name, or ${removal(name)}`;
@@ -63,7 +68,7 @@ function whyNotAdmitted(view: View, hello: HelloRequest): RegistryDecision | und
   }
   const wasHere = retiredIn(view).some((each) => each.name === name && each.address === address);
   if (formerId === '' && !wasHere) return undefined;
-  const why = `it was removed or replaced, and stays out: ${name} is at ${holder.address} now. Stop it, or if that server is lost, run ${removal(name)} and ${add}`;
+  const why = `it was removed or replaced, and stays out: ${name} is at ${holder.address} now. Stop it, or if that server is lost, run ${removal(name)} and \`${addCommand(hello)}\``;
   return refused('MEMBER_REMOVED', why);
 }
 

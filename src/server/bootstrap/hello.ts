@@ -18,7 +18,7 @@ export type HelloOutcome =
   /** `coordinators`: host:port. */
   | { readonly type: 'placed'; readonly coordinators: readonly string[] }
   | { readonly type: 'retired' }
-  | { readonly type: 'removed' | 'refused' | 'unanswered'; readonly why: string };
+  | { readonly type: 'removed' | 'refused' | 'unreached' | 'unanswered'; readonly why: string };
 
 export function helloOf(
   { id: name, address, witness, wantsSpare: spare }: Starting,
@@ -49,8 +49,9 @@ export async function sayHello(
     const { isRetired } = await verbs.call(CoordinatorService.hello, hello, askMs);
     return isRetired ? { type: 'retired' } : { type: 'placed', coordinators };
   } catch (thrown) {
-    const { reason, message: why } = KeychainError.from(thrown);
+    const { reason, message: why, metadata } = KeychainError.from(thrown);
     if (reason === 'MEMBER_REMOVED') return { type: 'removed', why };
+    if (reason === 'NOT_SERVING' && 'unreached' in metadata) return { type: 'unreached', why };
     if (reason !== 'NO_LEADER') return { type: 'refused', why };
     const advice =
       leader === ''

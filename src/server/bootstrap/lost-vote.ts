@@ -9,6 +9,7 @@ import type { Put } from '../../log/engine/engine.js';
 import { recordSponsor } from '../../raft/durable-record.js';
 import type { ClusterVerbs } from '../../rpc/retry/cluster-verbs.js';
 import { askStatus } from '../admission.js';
+import { askAll } from '../ask-all.js';
 import type { Host } from '../host.js';
 import { verbsOf } from '../host.js';
 import type { LifeInput } from '../life.js';
@@ -127,8 +128,7 @@ async function statusesAt(
   host: Host,
 ): Promise<ClusterStatusResponse[]> {
   const ask = askStatus(host.network);
-  const asked = await Promise.allSettled(addresses.map((address) => ask(address, statusMs)));
-  const answers = asked.flatMap((each) => (each.status === 'fulfilled' ? each.value : []));
+  const answers = await askAll(addresses, (address) => ask(address, statusMs));
   // A learner may have missed any number of changes, since no decision needs it.
   return answers.filter((answer) => votersIn(answer).some(({ answered }) => answered));
 }

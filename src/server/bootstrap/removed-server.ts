@@ -1,8 +1,9 @@
 import type { HelloRequest } from '../../gen/keychaindb/v1/coordinator.js';
+import { removalNotice } from '../../model/servers.js';
 import type { Listener } from '../../net/http/endpoint.js';
 import type { ClusterVerbs } from '../../rpc/retry/cluster-verbs.js';
 import { verbsOf } from '../host.js';
-import { listenForProbes, removalNotice } from '../waiting.js';
+import { listenForProbes } from '../waiting.js';
 import { sayHello } from './hello.js';
 import type { Starting } from './inspect.js';
 
@@ -21,7 +22,7 @@ export class RemovedServer {
     this.#hello = hello;
     this.#others = others;
     this.#verbs = verbsOf(others, own.host);
-    this.#announce(removalNotice({ ...own, id: hello.name }));
+    this.#announce(removalNotice(hello));
     this.#probes = own.probes && listenForProbes(own.probes, this.#reason, own.host);
   }
 
@@ -29,8 +30,11 @@ export class RemovedServer {
   async mayReturn(): Promise<boolean | undefined> {
     await this.#probes;
     const outcome = await sayHello(this.#hello, this.#verbs, this.#others);
-    if (outcome.type === 'removed' || outcome.type === 'refused') this.#announce(outcome.why);
-    return outcome.type === 'unanswered' ? undefined : !('why' in outcome);
+    if (outcome.type === 'unanswered') return undefined;
+    // A server is probed last, and this one listens only when its roles run.
+    if (outcome.type !== 'removed' && outcome.type !== 'refused') return true;
+    this.#announce(outcome.why);
+    return false;
   }
 
   #announce(why: string): void {

@@ -18,7 +18,7 @@ export async function askRecent(
   coordinators: readonly string[],
 ): Promise<RecentReport> {
   const { network, clock, siblings, telemetry } = host;
-  const { answers } = await askAll(coordinators, async (address) => ({
+  const answers = await askAll(coordinators, async (address) => ({
     ...(await network.call(address, ServerService.recentChanges, {}, { timeoutMs })),
     arrivedAt: clock.wall(),
   }));

@@ -87,7 +87,6 @@ async function grow(cluster: Script) {
   return async () => {
     cluster.crash(s1, true);
     revert?.();
-    cluster.answers.floors.clear();
     cluster.start(s1);
     await cluster.until('s1 gives way', () => cluster.coverage.met.has('lone voter outgrown'));
   };
@@ -114,6 +113,29 @@ t.test('a copy of a lone server that was removed since asks the listed servers',
   cluster.named('s1').flags = { names: ['s1', 's2', 's3'] };
   await t.resolves(bootCopy());
   await cluster.written();
+});
+
+t.test('a removed directory replaces its lost successor at the same address', async (t) => {
+  const cluster = new Script(7);
+  await cluster.begin();
+  const s3 = cluster.named('s3');
+  const removal = cluster.operator().removeMember({ id: 's3', expectedEpoch: 0 }, 5_000);
+  await cluster.done('s3 is removed', removal);
+  await cluster.until('s3 stays out', () => cluster.coverage.met.has('life: it was removed'));
+  cluster.crash(s3, false);
+  const removed = s3.roles.map((role) => s3.copyStore(role));
+  for (const role of s3.roles) role.disk = undefined;
+  cluster.histories.newest.changes.asksToAdd('s3');
+  await cluster.done('s3 may join', cluster.operator().readmitMember({ id: 's3' }, 3_000));
+  cluster.start(s3);
+  await cluster.until('the successor votes', () => isComplete(cluster));
+  const successor = s3.raft?.id;
+  cluster.crash(s3, true);
+  for (const [at, role] of s3.roles.entries()) role.disk = removed[at];
+  cluster.start(s3);
+  await cluster.until('the former directory votes', () => isComplete(cluster));
+  t.not(s3.raft?.id, successor);
+  await cluster.finish();
 });
 
 t.test('of two servers, none acknowledges alone', async (t) => {

@@ -104,7 +104,6 @@ const bootsOldDisk: Drill = async (cluster, random, machine) => {
   await cluster.pass(random.between(0, 2_000));
   // The earliest states differ most.
   random.pick(reverts.slice(0, random.pick([12, reverts.length])))();
-  cluster.answers.floors.clear();
   cluster.coverage.count('fault: old disk');
 };
 
