@@ -45,7 +45,7 @@ const allowedSkips = (values['allow-skips'] ?? process.env['ALLOW_SKIPS'])
 /** On a busy machine the longest files take several times their usual time. Simulations get only the time that clusters leave. */
 function limitMsOf(file: string): number {
   if (isSimulated(file)) return 3_600_000;
-  return ['ci/releases', 'ci/short-rounds'].includes(file) ? 1_800_000 : 900_000;
+  return /^long\/|^ci\/(releases|short-rounds)$/.test(file) ? 1_800_000 : 900_000;
 }
 /**
  * Simulations have no real clock, and run at the lowest priority, like `log dump --follow`. Other files have real deadlines:
