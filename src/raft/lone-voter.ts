@@ -1,7 +1,14 @@
 import type { EntryId, RaftSnapshot } from '../gen/keychaindb/v1/log.js';
 import type { RaftMessage } from '../gen/keychaindb/v1/raft.js';
-import { isAlone, votersOf } from './group.js';
-import { currentGroup, isUpToDate, type RaftState, snapshotId, sponsorOf } from './state.js';
+import { emptyGroup, isAlone, isVoter, votersOf } from './group.js';
+import {
+  currentGroup,
+  groupAt,
+  isUpToDate,
+  type RaftState,
+  snapshotId,
+  sponsorOf,
+} from './state.js';
 
 /*
  * A copy of a directory from the time when its member was the only voter needs nobody's vote, so no leader ever checks it (decision 18).
@@ -33,17 +40,20 @@ export function isFromOlderCopy(state: RaftState, said: RaftMessage): boolean {
   if (voters.length > 0 && isUpToDate(durable.log.last, aloneSince)) return true;
   // A copy that has compacted its log names a later entry. Only its snapshot could then replace this log.
   const snapshot = message?.$case === 'snapshotRequest' ? message.value.snapshot : undefined;
-  return snapshot !== undefined && isAhead(state, snapshot) && !voters.every(hasHad(snapshot));
+  if (snapshot === undefined || !isAhead(state, snapshot)) return false;
+  const { members, removed } = snapshot.group ?? emptyGroup;
+  const committed = groupAt(durable, state.commit);
+  // A voter was added before its promotion was proposed, and never becomes a learner again.
+  const isKnown = (id: string): boolean =>
+    removed.includes(id) ||
+    members.some((m) => m.id === id && !(m.learner && isVoter(committed, id)));
+  return !voters.every(isKnown);
 }
 
 /** A leader's snapshot of this kind covers every entry that is committed in this log. */
 function isAhead({ durable, commit }: RaftState, snapshot: RaftSnapshot): boolean {
   const { index, generation } = snapshotId(snapshot);
   return index > commit && durable.log.termAt(index) !== generation;
-}
-
-function hasHad({ group }: RaftSnapshot): (id: string) => boolean {
-  return (id) => group?.removed.includes(id) || group?.members.some((m) => m.id === id) || false;
 }
 
 /** Has the sender got its vote after this member, by its own log, has become the only voter? */

@@ -117,37 +117,31 @@ t.test('a group that has shrunk to one voter is no copy, and grows again', async
   t.match(group.membersOf('m3'), [{ id: 'm1' }, { id: 'm3', learner: false }]);
 });
 
-t.test('a learner ignores the snapshot of a copy that has compacted its log', async (t) => {
-  const group = new Group(1);
-  group.elect('m1');
-  const m1 = group.member('m1');
-  group.replicas.add(group.start('replica').id);
-  m1.change(0, adding('replica'));
-  group.settle();
-  const { copy } = m1;
-  group.start('m2');
-  m1.change(0, adding('m2'));
-  group.settle();
-  const own = new Group(1, { snapshotEntries: 4 });
-  const old = own.member('m1');
-  old.goBack(copy);
-  old.restart();
-  own.elect('m1');
-  for (let count = 0; count < 20; count += 1) {
-    old.propose(count, 'entry');
-    own.settle();
-  }
-  const sent = new Set<string | undefined>();
-  for (let round = 0; round < 8; round += 1) {
-    own.now += 1_000;
-    old.tick();
-    for (const message of own.messages.splice(0)) {
-      sent.add(message.message?.$case);
-      group.member('replica').receive(message);
+t.test(
+  'voters and learners ignore the snapshot of a copy that has compacted its log',
+  async (t) => {
+    const { group, copy } = outgrown();
+    const own = new Group(1, { snapshotEntries: 4 });
+    const m1 = own.member('m1');
+    m1.goBack(copy);
+    m1.restart();
+    own.elect('m1');
+    for (let count = 0; count < 20; count += 1) {
+      m1.propose(count, 'entry');
+      own.settle();
     }
-    group.member('replica').sync();
-    for (const message of group.messages.splice(0)) old.receive(message);
-  }
-  t.ok(sent.has('snapshotRequest'));
-  t.match(group.membersOf('replica'), [{ id: 'm1' }, { id: 'replica' }, { id: 'm2' }]);
-});
+    const offered = new Set<string>();
+    for (let round = 0; round < 8; round += 1) {
+      own.now += 1_000;
+      m1.tick();
+      for (const message of own.messages.splice(0)) {
+        if (message.message?.$case === 'snapshotRequest') offered.add(message.to);
+        group.member(message.to).receive(message);
+        group.member(message.to).sync();
+      }
+      for (const message of group.messages.splice(0)) m1.receive(message);
+    }
+    t.same(offered, new Set(['m2', 'm3', 'replica']));
+    for (const id of offered) t.equal(group.member(id).state.durable.snapshot, undefined, id);
+  },
+);
