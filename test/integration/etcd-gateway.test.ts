@@ -107,3 +107,12 @@ t.test('clients ask for the version and the health first', async (t) => {
   t.match(await get('/version'), [200, { etcdserver: /^3\.6\.\d+$/, etcdcluster: '3.6.0' }]);
   t.same(await get('/health'), [200, { health: 'true', reason: '' }]);
 });
+
+t.test('a server that stops ends a watch with the fields that lua-resty-etcd reads', async (t) => {
+  const body = JSON.stringify({ create_request: { key: btoa('a') } });
+  const response = await fetch(`${base}/v3/watch`, { method: 'POST', body });
+  const [text] = await Promise.all([response.text(), lab.kill('server-1', 'SIGTERM')]);
+  t.match(JSON.parse(text.trim().split('\n').at(-1) ?? ''), {
+    error: { code: 14, grpc_code: 14, http_code: 503, http_status: 'Service Unavailable' },
+  });
+});

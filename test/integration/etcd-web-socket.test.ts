@@ -99,6 +99,6 @@ t.test('a token comes in a header or as a protocol', async (t) => {
 t.test('a server that stops tells its WebSockets to move', async (t) => {
   const { next, closed } = await dial(t, '/v3/watch');
   await lab.kill('s1', 'SIGTERM');
-  t.match(await next(), { error: { code: 14 } });
+  t.match(await next(), { error: { code: 14, http_code: 503 } });
   t.equal(await closed, 1000);
 });

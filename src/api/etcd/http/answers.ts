@@ -1,3 +1,4 @@
+import { STATUS_CODES } from 'node:http';
 import { status } from '@grpc/grpc-js';
 import { httpNumber, type Status, statusNumber } from '../../../base/errors.js';
 import type { EtcdError } from '../errors.js';
@@ -28,4 +29,12 @@ export function httpStatusOf({ code }: EtcdError): number {
 /** Some clients read `error`, others `message`. */
 export function errorJson({ code, message }: EtcdError): string {
   return JSON.stringify({ error: message, code, message });
+}
+
+/** The last line of a stream. It also has the fields of etcd 3.5, without which lua-resty-etcd throws. */
+export function streamErrorJson(error: EtcdError): string {
+  const { code, message } = error;
+  const status = httpStatusOf(error);
+  const ofOlderGateway = { grpc_code: code, http_code: status, http_status: STATUS_CODES[status] };
+  return JSON.stringify({ error: { error: message, code, message, ...ofOlderGateway } });
 }

@@ -12,7 +12,13 @@ import type { StreamMethod } from '../../../rpc/method.js';
 import { StreamChannel } from '../../../rpc/streams/stream-channel.js';
 import { lengthOf } from '../encoded.js';
 import { EtcdError, failStream, toEtcdError } from '../errors.js';
-import { errorJson, httpStatusOf, type JsonMessages, jsonMessages } from './answers.js';
+import {
+  errorJson,
+  httpStatusOf,
+  type JsonMessages,
+  jsonMessages,
+  streamErrorJson,
+} from './answers.js';
 
 /* The streams of etcd's gateway. Over HTTP, the body has the requests, and each line of the answer a response. Over WebSocket, each is a message. */
 
@@ -45,7 +51,7 @@ export async function serveOverHttp(
     },
     end: (error) => {
       if (error === undefined) response.end();
-      else if (response.headersSent) response.end(`{"error":${errorJson(error)}}\n`);
+      else if (response.headersSent) response.end(`${streamErrorJson(error)}\n`);
       else {
         response.writeHead(httpStatusOf(error), { 'content-type': 'application/json' });
         response.end(errorJson(error));
@@ -84,7 +90,7 @@ export async function serveOverWebSocket(
           socket.send(text, { binary: false }, taken);
         },
         end: (error) => {
-          if (error !== undefined) socket.send(`{"error":${errorJson(error)}}`);
+          if (error !== undefined) socket.send(streamErrorJson(error));
           socket.close(1000);
         },
       };
