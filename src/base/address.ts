@@ -52,3 +52,8 @@ export function isLoopback(host: string): boolean {
   loopback.addAddress('::1', 'ipv6');
   return loopback.check(host, family === 6 ? 'ipv6' : 'ipv4');
 }
+
+/** Of several URLs of one server, the one that other machines are most likely to reach. */
+export function reachableUrl(urls: readonly string[]): string {
+  return urls.find((url) => !/\/\/(localhost|127\.|\[::1\])/i.test(url)) ?? urls[0] ?? '';
+}

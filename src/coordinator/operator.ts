@@ -53,6 +53,9 @@ import { decide } from './registry/registry.js';
 import type { RegistryMachine } from './registry-machine.js';
 import { isLeaderless, noLeaderMs, retried, triesMs } from './retries.js';
 
+/** Every view carries them. */
+const peerUrlsLengthMax = 2_048;
+
 /** What the operator's requests are checked against. */
 export interface OperatorOptions {
   readonly raft: RaftMember;
@@ -265,9 +268,13 @@ export class Operator {
   }
 
   async changeEtcdMember(request: ChangeEtcdMemberRequest, timeoutMs: number): Promise<void> {
-    const { id, node, change } = request;
+    const { id, node, change, urls = '' } = request;
     if (!/^\d{1,20}$/.test(id))
       throw new KeychainError('BAD_REQUEST', 'id: a number of 64 bits is wanted', { field: 'id' });
+    if (urls.length > peerUrlsLengthMax) {
+      const message = `the peer URLs of a member have at most ${peerUrlsLengthMax} letters together: name fewer`;
+      throw new KeychainError('BAD_REQUEST', message, { field: 'urls' });
+    }
     if (change?.$case === 'add') checkMember(id, change.value.address);
     if (change?.$case === 'address') checkMember(id, change.value);
     await this.#learns(0, timeoutMs);

@@ -102,7 +102,12 @@ const noEtcdMembers: readonly EtcdMember[] = [];
 
 /** Has `MemberAdd` announced a server that is yet to start at this address? */
 export function isAnnounced(view: View, address: string): boolean {
-  return etcdMembersOf(view).some((each) => each.node === '' && each.address === address);
+  return etcdMembersOf(view).some((each) => each.node === '' && announces(each, address));
+}
+
+/** A server advertises any one of its member's peer URLs. */
+export function announces(member: Pick<EtcdMember, 'address' | 'urls'>, address: string): boolean {
+  return member.address === address || `${member.urls},`.includes(`//${address},`);
 }
 
 /** S3: does this learner wait for `MemberPromote`? */

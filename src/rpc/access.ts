@@ -10,6 +10,8 @@ export interface AccessOptions {
   readonly clientAuth: ClientAuth;
   /** The guard asks the chain about the calls of operators: the login of root may stand for a certificate there. */
   readonly asksChain?: boolean;
+  /** Every client may make etcd's calls for members. */
+  readonly admitsInstallers?: boolean;
   /** Writes a line of the audit log. */
   audit?(entry: Readonly<Record<'verb' | 'user' | 'address' | 'reason', string>>): void;
 }
@@ -33,10 +35,11 @@ export class Access {
     transport: Transport,
   ): KeychainError | undefined {
     if (!peer.hasTls || rule?.isPublic === true) return undefined;
-    const { isForProcesses, clientAuth, asksChain = false } = this.#options;
+    const { isForProcesses, clientAuth, asksChain = false, admitsInstallers } = this.#options;
     const needsNoRole =
       rule === forClients ||
       (rule?.isForClients === true && !isForProcesses) ||
+      (rule?.isForInstallers === true && admitsInstallers === true) ||
       (rule?.isForOperators === true && asksChain);
     if (needsNoRole) {
       if (!needsCertificate(clientAuth) || peer.identity !== undefined) return undefined;
@@ -116,9 +119,10 @@ function whyNot(
   const shown = roles.includes('operator') ? (['operator'] as const) : roles;
   const wanted = shown.map((role) => uriOf({ role, id: 'NAME' })).join(' or ');
   const needed = wanted === '' ? 'nobody may make it' : `it needs one for ${wanted}`;
+  const flag = roles.includes('operator') ? ', or a common name in --operator-cert-allowed-cn' : '';
   return new KeychainError(
     'ROLE_NEEDED',
-    `${what} is not allowed with the certificate of ${nameOf(peer)}: ${needed}`,
+    `${what} is not allowed with the certificate of ${nameOf(peer)}: ${needed}${flag}`,
   );
 }
 

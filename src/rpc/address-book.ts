@@ -2,6 +2,7 @@ import { isIP } from 'node:net';
 import { addressOf } from '../base/address.js';
 import type { Cancel, Clock } from '../base/clock.js';
 import type { View } from '../gen/keychaindb/v1/coordinator.js';
+import { anyServer } from './identity.js';
 
 /*
  * N6: who a process expects at an address, and where it dials that address. Every stream and call of the process uses this one book.
@@ -74,21 +75,22 @@ export class AddressBook {
 
   /**
    * The addresses at which an operator has placed this server: in the flags, in the view, or by `MemberAdd` and `MemberUpdate`. Nothing
-   * that a caller says is among them.
+   * that a caller says is among them. The id of `anyServer` gives those of all servers.
    */
   addressesOf(id: string): readonly string[] {
-    const view = this.#view;
-    const { members = [], others = [], witness, removed, etcdMembers } = view ?? {};
-    const listed = [...members, ...others, ...(witness ? [witness] : [])].filter(
-      (m) => m.id === id,
-    );
+    const isMeant = (each: string): boolean => each === id || id === anyServer.id;
+    const { members = [], others = [], witness, removed, etcdMembers } = this.#view ?? {};
+    const listed = [members, others, witness ?? []].flat().filter((m) => isMeant(m.id));
     // An announced server has no name yet, so it may have any that no member has.
     const announced = (etcdMembers?.members ?? []).filter(
-      ({ node }) => node === (listed.length > 0 ? id : ''),
+      ({ node }) => isMeant(node) || (node === '' && listed.length === 0),
     );
-    const former = (removed?.members ?? []).filter((each) => each.id === id);
-    const all = [...listed, ...announced, ...former].map(({ address }) => address);
-    return [...new Set([...all, this.#servers.get(id) ?? ''])].filter((address) => address !== '');
+    const former = (removed?.members ?? []).filter((each) => isMeant(each.id));
+    const all = [
+      ...[...listed, ...announced, ...former].map(({ address }) => address),
+      ...[...this.#servers].flatMap(([name, address]) => (isMeant(name) ? address : [])),
+    ];
+    return [...new Set(all)].filter((address) => address !== '');
   }
 
   /** @param addresses host:port of the members of this process's Raft group */

@@ -17,6 +17,8 @@ export interface Rule {
   readonly callers: readonly CertifiedRole[];
   /** At an address for clients, every client may call it. */
   readonly isForClients?: true;
+  /** An address may count it among the calls for clients, as etcd does. With users, the method itself demands root. */
+  readonly isForInstallers?: true;
   /** No certificate is needed at any address. */
   readonly isPublic?: true;
   /** At an address for clients the chain is asked whether the caller is an operator. */
@@ -184,7 +186,11 @@ const rules: ReadonlyMap<string, Rule> = new Map([
 ]);
 
 const ofEtcd: Rule = { callers: ['operator'], isForClients: true, answerers: ['proxy'] };
-const ofEtcdForOperators: Rule = { callers: ['operator'], answerers: ['proxy'] };
+const ofEtcdForOperators: Rule = {
+  callers: ['operator'],
+  isForInstallers: true,
+  answerers: ['proxy'],
+};
 const changesCluster =
   /^\/etcdserverpb\.(Maintenance\/MoveLeader|Cluster\/Member(Add|Promote|Update|Remove))$/;
 

@@ -1,5 +1,6 @@
 import { Observable, type Subject } from 'rxjs';
 import { type Cancel, type Clock, every } from '../base/clock.js';
+import { KeychainError } from '../base/errors.js';
 import type { ProcessUsage } from '../base/process-usage.js';
 import type { Random } from '../base/random.js';
 import type { NodeHandle } from '../chain/runtime.js';
@@ -10,6 +11,7 @@ import type { QuarantinedCopy } from '../log/directory/set-aside.js';
 import type { Store } from '../log/open-log.js';
 import type { Endpoint, Listener } from '../net/http/endpoint.js';
 import type { HealthCheck } from '../net/http/health.js';
+import type { UnnamedPeers } from '../net/tls/unnamed-peers.js';
 import type { NodePlace } from '../proxy/routing/state.js';
 import type { RaftHandle } from '../raft/runtime.js';
 import type { CallMemory } from '../rpc/account.js';
@@ -57,6 +59,8 @@ export interface Host {
   readonly hasClientTls: boolean;
   /** The other processes do. */
   readonly hasPeerTls?: boolean;
+  /** Set for a server whose peer certificate has no URI. */
+  readonly unnamedPeers?: UnnamedPeers | undefined;
   readonly clientAuth: ClientAuth;
   /** Rejects with ADDRESS_IN_USE. An endpoint with `operators` is one for clients. */
   listen(endpoint: Endpoint): Promise<Listener>;
@@ -132,6 +136,17 @@ export function hostOfRole(host: Host, role: 'coordinator' | 'node' | 'proxy', i
   const own = { service: `keychaindb-${role}`, instance: id };
   const metrics = host.telemetry.metrics.ofRole(own);
   return { ...host, telemetry: { ...host.telemetry, own, metrics } };
+}
+
+export const clientsPassForPeers =
+  'users need peers that differ from clients, and the peer certificate of this server does not name it. List the common names of all peer certificates in --peer-cert-allowed-cn on every server, or give each server a certificate with its name (docs/security.md)';
+
+/** Call this when users are on: the CA alone admits no peer any more. Throws BAD_REQUEST if the process depends on that. */
+export function stopTrustingCa({ unnamedPeers: peers, telemetry }: Host): void {
+  if (peers?.ignoresNames !== true) return;
+  if (peers.isCaInUse) throw new KeychainError('BAD_REQUEST', clientsPassForPeers);
+  peers.ignoresNames = false;
+  telemetry.log.warn(`this server admits no other one: ${clientsPassForPeers}`);
 }
 
 /** Asks these coordinators, or servers that know them. Those of another cluster refuse (R34). */

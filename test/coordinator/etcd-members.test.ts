@@ -85,3 +85,21 @@ t.test('members that never start are bounded, and can be withdrawn', async (t) =
   r.change('1', withdraw);
   t.match(r.add('65', 'x:65'), /^2 x:2 .* 65 x:65 learner$/);
 });
+
+t.test('each peer URL of a member counts, until its server moves elsewhere', async (t) => {
+  const r = new Registry();
+  const add = (id: string, urls: string, address: string) =>
+    r.run({
+      $case: 'changeEtcdMember',
+      value: { id, node: '', urls, change: { $case: 'add', value: { address, learner: true } } },
+    });
+  const urls = 'https://c:1,https://c2:1';
+  t.equal(add('7', urls, 'c:1'), '7 c:1 learner');
+  t.equal(r.add('8', 'c2:1'), 'ADDRESS_IN_USE');
+  t.equal(add('8', 'https://d:1,https://a:1', 'd:1'), 'ADDRESS_IN_USE');
+  const added = { id: 'c', address: 'c2:1', spare: false, expectedEpoch: 0 };
+  t.equal(r.run({ $case: 'addMember', value: added }), '7 c learner');
+  const urlsAfter = (address: string) =>
+    r.start('c', address) && etcdMembersOf(r.state.view)[0]?.urls;
+  t.same([urlsAfter('c:1'), urlsAfter('e:1')], [urls, undefined]);
+});

@@ -1,4 +1,6 @@
 /* K1 to K3: users close the peer ports. rights-of-calls has the client port, and long/closed-lives the changes of members. */
+
+import { once } from 'node:events';
 import { readdirSync } from 'node:fs';
 import { connect } from 'node:tls';
 import t from 'tap';
@@ -8,12 +10,18 @@ import { systemClock } from '../../src/base/clock.js';
 import { isUnanswered } from '../../src/base/errors.js';
 import { KeyExchangeService } from '../../src/gen/keychaindb/v1/key.js';
 import { KVService } from '../../src/gen/keychaindb/v1/kv.js';
+import { RaftService } from '../../src/gen/keychaindb/v1/raft.js';
 import { SocketNetwork } from '../../src/net/dial/network.js';
+import { clientConnector } from '../../src/net/tls/secure-connector.js';
 import { Handshake } from '../../src/rpc/handshake.js';
 import type { Definition } from '../../src/rpc/method.js';
 import { Recipient } from '../../src/server/key-wrap.js';
 import { until } from '../../tools/lab/base/until.js';
+import { Lab } from '../../tools/lab/processes/cluster.js';
+import { installers, machineOf, ofKubespray, Pki, processOf } from '../support/installers.js';
 import { clientFor, enableUsers, patientFlags, planLab } from '../support/labs.js';
+import { needs } from '../support/programs.js';
+import { testDir } from '../support/test-dir.js';
 
 const lab = await planLab(t, { flags: patientFlags });
 lab.named('s2').flags = ['--workers=2'];
@@ -33,6 +41,7 @@ for (const file of readdirSync(folder, { recursive: true, encoding: 'utf8' })) {
     if (name.endsWith('Service')) methods.push(...Object.values(service as Definition[]));
 }
 
+const options = { timeoutMs: 3_000 };
 const publicToPeers = [
   'Health/Check',
   'Health/List',
@@ -44,9 +53,12 @@ const publicToPeers = [
 
 /** The methods that do not refuse an empty request of a caller without any credential, once the process says that it is closed. */
 async function openAt(address: string, network: SocketNetwork): Promise<string[]> {
-  const options = { timeoutMs: 3_000 };
   const shown = () => network.call(address, KeyExchangeService.getPublicKey, {}, options);
   await until(`${address} is closed`, async () => (await shown()).isClosed);
+  return unrefused(address, network, /lack the cluster key|UNIMPLEMENTED/);
+}
+
+async function unrefused(address: string, network: SocketNetwork, refusal: RegExp) {
   const open = await Promise.all(
     methods.map((method) => {
       const name = method.path.replace(/^.*\./, '');
@@ -55,7 +67,7 @@ async function openAt(address: string, network: SocketNetwork): Promise<string[]
         network.call(address, method, request, options).then(
           () => [name],
           (error) => {
-            if (/lack the cluster key|UNIMPLEMENTED/.test(error.message)) return [];
+            if (refusal.test(error.message)) return [];
             // A call that times out on a busy machine shows nothing.
             if (isUnanswered(error) && !publicToPeers.includes(name)) throw error;
             return [name];
@@ -136,4 +148,46 @@ t.test('a server that restarts without a quorum is closed', async (t) => {
   await until('s1 listens', async () => (await lab.fetch('s1', '/v1/auth?local=true')).ok);
   for (const network of [asClient, asProcess])
     t.same(await openAt(lab.peer('s1'), network), publicToPeers);
+});
+
+t.test("with users, a worker's certificate opens no peer port", needs('openssl'), async (t) => {
+  await lab.killAll();
+  const own = Lab.around([], testDir(t));
+  t.teardown(() => own.stop());
+  const machine = await machineOf(installers.Kubespray, 1);
+  const { name } = machine;
+  const start = (settings = {}): Promise<void> => {
+    own.add(processOf(installers.Kubespray, machine, own.dir, settings), [name]);
+    return own.launch(name);
+  };
+  own.tls = ofKubespray(new Pki(own.dir), 'etcd-node-worker');
+  const asWorker = new SocketNetwork(undefined, clientConnector(own.tls));
+  t.teardown(() => asWorker.close());
+  const isClosed = async (why: string): Promise<void> => {
+    const open = await unrefused(own.peer(name), asWorker, /is not allowed with|UNIMPLEMENTED/);
+    t.same(open, ['Health/Check', 'Health/List', 'Health/Watch'], why);
+    await own.kill(name, 'SIGTERM');
+  };
+  await start();
+  await asWorker.call(own.peer(name), RaftService.meet, {}, options);
+  await t.rejects(enableUsers(own.client()), /--peer-cert-allowed-cn/, 'a peer has come');
+  await own.kill(name, 'SIGTERM');
+
+  await start();
+  await own.client().auth.enable();
+  await isClosed('a lone server stops to trust the CA');
+
+  const second = await machineOf(installers.Kubespray, 2);
+  const list = [machine, second].map((each) => `${each.name}=${each.peerUrls}`).join();
+  const refusesToRun = async (which: typeof machine): Promise<void> => {
+    const settings = { 'initial-cluster': list, 'initial-cluster-state': 'existing' };
+    own.add(processOf(installers.Kubespray, which, own.dir, settings), [which.name]);
+    const [code] = await once(own.start(which.name), 'exit');
+    t.not(code, 0);
+    t.match(own.log(which.name).trim().split('\n').at(-1), /^(?!.*admits).*--peer-cert-allowed-cn/);
+  };
+  await start({ 'peer-cert-allowed-cn': 'etcd-member-node1,etcd-member-node2' });
+  await refusesToRun(second);
+  await isClosed('the flag lists the peers');
+  await refusesToRun(machine);
 });

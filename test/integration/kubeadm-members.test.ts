@@ -91,8 +91,8 @@ t.test('kubeadm joins two servers, and resets one', async (t) => {
     (await listAt('s3')).map(({ name }) => name),
     ['s1', 's3'],
   );
-  t.match(await first.call('MemberAdd', { peerURLs: ['http://a:1'] }), {
-    error: /https:\/\/HOST:PORT/,
+  t.match(await first.call('MemberAdd', { peerURLs: ['unix://a:1'] }), {
+    error: /member URLs are invalid/,
   });
 });
 

@@ -83,6 +83,7 @@ export const groups: Readonly<Record<string, readonly string[]>> = {
     'etcdctl-members',
     'flags-beside-etcd',
     'import',
+    'installers',
     'kubeadm',
   ],
   move: ['move', 'move-at-random', 'copy-bad-days', 'move-kubernetes', 'move-patroni'],

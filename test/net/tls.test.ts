@@ -173,7 +173,8 @@ t.test(
   async (t) => {
     const [serverAuth, clientAuth] = ['1.3.6.1.5.5.7.3.1', '1.3.6.1.5.5.7.3.2'];
     let addresses = ['10.0.0.2:2380'];
-    const naming = { addressesOf: (id: string) => (id === 's2' ? addresses : []) };
+    const addressesOf = (id: string) => (id === 's2' ? addresses : []);
+    const naming = { unnamed: { addressesOf, ignoresNames: false } };
     const identity = (CN: string, subjectaltname: string, ...ext_key_usage: string[]) =>
       identityOf({ subject: { CN }, subjectaltname, ext_key_usage } as PeerCertificate, naming);
     const [host, s2] = ['IP Address:10.0.0.2', [{ role: 'server', id: 's2' }]];
@@ -187,6 +188,23 @@ t.test(
     t.same(identity('s2', '', serverAuth, clientAuth).names, [], 'a common name is no host');
   },
 );
+
+t.test('where the CA says who is a peer, a certificate needs the host of a member', async (t) => {
+  const [serverAuth, clientAuth] = ['1.3.6.1.5.5.7.3.1', '1.3.6.1.5.5.7.3.2'];
+  const addressesOf = () => ['store-1.store.ns.svc:2380', '10.0.0.2:2380'];
+  const naming = { unnamed: { addressesOf, ignoresNames: true } };
+  const namesOf = (subjectaltname: string, ext_key_usage?: string[], from = '10.0.0.9') =>
+    identityOf({ subject: {}, subjectaltname, ext_key_usage } as PeerCertificate, naming, from)
+      .names;
+  const [hosts, any] = ['DNS:*.store.ns.svc', [{ role: 'server', id: '*' }]];
+  t.same(namesOf(hosts, [serverAuth, clientAuth]), any);
+  t.same(namesOf(hosts), any, 'cert-manager names no usage');
+  t.same(namesOf(hosts, [clientAuth]), [], 'a client');
+  t.same(namesOf('DNS:*.other.ns.svc'), [], 'another cluster');
+  t.same(namesOf(''), [], 'no host');
+  t.same(namesOf('IP Address:10.0.0.2', undefined, '::ffff:10.0.0.2'), any);
+  t.same(namesOf('IP Address:10.0.0.2'), [], 'a caller from another machine');
+});
 
 t.test('a process does not compare the host name of its peer, but a client does', async (t) => {
   const certified = await Certified.make(t);

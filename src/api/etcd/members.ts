@@ -1,3 +1,4 @@
+import { reachableUrl } from '../../base/address.js';
 import { type Clock, waitAtMost } from '../../base/clock.js';
 import { KeychainError, type Reason } from '../../base/errors.js';
 import {
@@ -119,7 +120,7 @@ async function membersIn(
   view: View | undefined,
   options: MemberOptions,
 ): Promise<Member[]> {
-  const { node, directory, clock, hasPeerTls } = options;
+  const { node, directory, clock } = options;
   const used = urlOf(call.server.address, call.server.hasTls);
   const servers = nodesOf(view).toSorted((a, b) => (a.id < b.id ? -1 : 1));
   await waitAtMost(clock, call.isStalled ? stalledWaitMs : waitMs, directory.refresh(view));
@@ -132,7 +133,7 @@ async function membersIn(
     return {
       ID: memberNumberIn(view, id),
       name: id,
-      peerURLs: [urlOf(known?.address || address, hasPeerTls)],
+      peerURLs: peerUrlsOf({ address: known?.address || address, urls: known?.urls }, options),
       clientURLs: [...(id === node?.id ? extra : []), ...directory.urlsOf(id)],
       // A replica is no learner: it serves all calls, and etcd's clients would skip it when they sync their endpoints.
       isLearner: known?.learner === false ? false : learner,
@@ -142,23 +143,24 @@ async function membersIn(
   return [...started, ...unstarted.map((each) => unstartedMember(each, options))];
 }
 
-function unstartedMember(
-  { id, address, learner }: Omit<EtcdMember, 'node'>,
-  { hasPeerTls }: MemberOptions,
-): Member {
-  const peerURLs = [urlOf(address, hasPeerTls)];
-  return { ID: id, name: '', peerURLs, clientURLs: [], isLearner: learner };
+function unstartedMember(member: Omit<EtcdMember, 'node'>, options: MemberOptions): Member {
+  const { id: ID, learner: isLearner } = member;
+  return { ID, name: '', peerURLs: peerUrlsOf(member, options), clientURLs: [], isLearner };
 }
 
-/** A server has one address for its peers, and all servers use TLS or none does. */
-function addressIn(urls: readonly string[], { hasPeerTls }: MemberOptions): string {
-  const [, scheme, address = ''] = /^(https?):\/\/([^\s/]+:\d+)$/.exec(urls[0] ?? '') ?? [];
-  if (scheme === undefined) throw etcdError('badMemberUrls');
-  if (urls.length === 1 && urls[0] === urlOf(address, hasPeerTls)) return address;
-  throw new KeychainError(
-    'BAD_REQUEST',
-    `a member has one peer URL, of the form ${urlOf('HOST:PORT', hasPeerTls)}`,
-  );
+type PeerUrls = Pick<EtcdMember, 'address' | 'urls'>;
+
+function peerUrlsOf({ address, urls }: PeerUrls, { hasPeerTls }: MemberOptions): string[] {
+  return urls?.split(',') ?? [urlOf(address, hasPeerTls)];
+}
+
+/** A server has one address for its peers, and its flags choose it in the same way. Installers compare all URLs with the list. */
+function announcement(peerURLs: readonly string[], { hasPeerTls }: MemberOptions): PeerUrls {
+  if (peerURLs.length === 0 || !peerURLs.every((url) => /^https?:\/\/[^\s/,]+:\d+$/.test(url)))
+    throw etcdError('badMemberUrls');
+  const address = reachableUrl(peerURLs).replace(/^\w+:\/\//, '');
+  const urls = peerURLs.join();
+  return urls === urlOf(address, hasPeerTls) ? { address } : { address, urls };
 }
 
 async function add(
@@ -166,10 +168,10 @@ async function add(
   { peerURLs, isLearner: learner }: MemberAddRequest,
   options: MemberOptions,
 ): Promise<{ readonly member: Member }> {
-  const address = addressIn(peerURLs, options);
-  const id = newNumber(view, address);
-  await change({ id, node: '', change: { $case: 'add', value: { address, learner } } }, options);
-  return { member: unstartedMember({ id, address, learner }, options) };
+  const { address, urls } = announcement(peerURLs, options);
+  const [id, value] = [newNumber(view, address), { address, learner }];
+  await change({ id, node: '', urls, change: { $case: 'add', value } }, options);
+  return { member: unstartedMember({ id, urls, ...value }, options) };
 }
 
 function update(
@@ -177,9 +179,9 @@ function update(
   { ID, peerURLs }: MemberUpdateRequest,
   options: MemberOptions,
 ): Promise<object> {
-  const value = addressIn(peerURLs, options);
+  const { address: value, urls } = announcement(peerURLs, options);
   const node = nodesOf(view).find(({ id }) => memberNumberIn(view, id) === ID)?.id ?? '';
-  return change({ id: ID, node, change: { $case: 'address', value } }, options);
+  return change({ id: ID, node, urls, change: { $case: 'address', value } }, options);
 }
 
 function promote(call: EtcdCall, view: View, id: string, options: MemberOptions): Promise<object> {

@@ -1,4 +1,4 @@
-import { endpointOf, isWildcard } from '../../base/address.js';
+import { endpointOf, isWildcard, reachableUrl } from '../../base/address.js';
 import { txnPartsMax, valueBytesCeiling } from '../../base/limits.js';
 import { durationIn, switchIn } from '../../base/typed-values.js';
 import { isBareNumber, list } from './parsers.js';
@@ -42,15 +42,10 @@ const unless =
 
 const oneAddress = 'a server has one address for its peers';
 
-/** Of several URLs of one member, the one that other machines are most likely to reach. */
-function reachable(urls: readonly string[]): string {
-  return urls.find((url) => !/\/\/(localhost|127\.|\[::1\])/i.test(url)) ?? urls[0] ?? '';
-}
-
 const peerUrl =
   (ours: string): Rule =>
   (value) => {
-    const word = `${ours}=${reachable(list(value))}`;
+    const word = `${ours}=${reachableUrl(list(value))}`;
     return list(value).length > 1 ? { changed: word, because: oneAddress } : [word];
   };
 
@@ -204,7 +199,7 @@ const specialValues: Readonly<
     const items = list(value).filter((item) => nameOf(item) !== '');
     const names = [...new Set(items.map(nameOf))];
     if (names.length === items.length) return undefined;
-    const chosen = names.map((name) => reachable(items.filter((item) => nameOf(item) === name)));
+    const chosen = names.map((name) => reachableUrl(items.filter((item) => nameOf(item) === name)));
     return { changed: `${flag}=${chosen}`, because: oneAddress };
   },
 };

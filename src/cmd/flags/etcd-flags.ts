@@ -18,7 +18,8 @@ import type { ServerFlags } from './role-flags.js';
  *
  * A command line is etcd's if it has a flag that only etcd has, or a flag with one dash, or if nothing places the server by our own
  * flags. Then etcd's defaults apply, and so does its reading of special values. Any other command line is left as it is. etcd's
- * variables are read unless our own flags place the server: then they may be meant for an etcd beside it.
+ * variables are read unless our own flags place the server: then they may be meant for an etcd beside it. The same holds for etcd's
+ * rules on who may call (`followsEtcd`).
  */
 
 /** A string is a word that is no known flag. */
@@ -53,6 +54,7 @@ export function acceptEtcdFlags(command: Command): void {
     const items = [...(isAsked ? variables : []), ...itemsOf(command, words), ...ofFile];
     const settings = items.filter((item) => typeof item !== 'string');
     if (!isOfEtcd(command, settings)) return parseOptions(items.map(wordOf));
+    if (!isPlaced(command, settings)) command.setOptionValue('followsEtcd', true);
     setEtcdDefaults(command, valuesOf(settings).get('name') || 'default');
     const last = [...new Map(settings.map((each) => [each.name, each])).values()];
     const others = items.filter((item) => typeof item === 'string');

@@ -31,7 +31,7 @@ export const tlsFlags = {
     parse: list,
   },
   '--operator-cert-allowed-cn <name,…>': {
-    help: "Let a client's certificate with one of these common names act as an operator, at the addresses for clients. The default is kubeadm's kube-etcd-healthcheck-client.",
+    help: "Let a client's certificate with one of these common names act as an operator, at the addresses for clients. The default is kubeadm's kube-etcd-healthcheck-client. Without this flag, a server with etcd's command line lets every client make etcd's calls for members.",
     parse: list,
   },
   '--peer-client-cert-auth': {
@@ -58,7 +58,10 @@ export const tlsFlags = {
   },
 } as const;
 
-export type TlsFlags = Partial<FlagsOf<typeof tlsFlags>>;
+export type TlsFlags = Partial<FlagsOf<typeof tlsFlags>> & {
+  /** Only etcd's flags place this server. So the CA says who may call, unless a flag lists common names. */
+  readonly followsEtcd?: boolean;
+};
 
 /** The ciphers of TLS 1.2 with forward secrecy and authenticated encryption: OpenSSL's names by those of IANA. */
 const modernCiphers: ReadonlyMap<string, string> = new Map(

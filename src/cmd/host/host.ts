@@ -119,6 +119,7 @@ export function realHost(options: HostOptions): ProcessHost & { readonly network
     storeDiscarded: meteredDiscards(metrics),
     telemetry,
     hasPeerTls: tls.processes !== undefined,
+    unnamedPeers: tls.unnamed,
     hasClientTls: tls.clients !== undefined && !isPlain(flags, '--listen'),
     clientAuth: clientAuthOf(flags),
     listen: (endpoint) =>

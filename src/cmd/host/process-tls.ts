@@ -4,6 +4,7 @@ import type { PortSecurity } from '../../net/secure-port.js';
 import { Certificates } from '../../net/tls/certificates.js';
 import { identityOf, isTwoWay, type Naming } from '../../net/tls/peer.js';
 import { SecureConnector } from '../../net/tls/secure-connector.js';
+import { UnnamedPeers } from '../../net/tls/unnamed-peers.js';
 import { Access } from '../../rpc/access.js';
 import type { Handshake } from '../../rpc/handshake.js';
 import { anyServer, uriOf } from '../../rpc/identity.js';
@@ -28,10 +29,15 @@ export interface ProcessTls {
   readonly processes: PortSecurity | undefined;
   /** Connects to other processes. */
   readonly connector: SecureConnector | undefined;
+  /** Set for a server whose peer certificate has no URI. */
+  readonly unnamed: UnnamedPeers | undefined;
 }
 
 /** The flags that name a process. Only a server, and its workers, have `peerListen`. */
-type OwnPlace = Partial<ListFlags> & Pick<ListFlags, 'id'>;
+type OwnPlace = Partial<ListFlags> & Pick<ListFlags, 'id'> & { readonly witness?: boolean };
+
+/** `address`: the peer address of a server, if its flags name it. */
+type OwnPeer = TlsFlags & OwnPlace & { readonly address: string | undefined };
 
 /** Reads the certificates, and follows their files while the process runs. Throws BAD_REQUEST. */
 export function startTls(
@@ -47,20 +53,25 @@ export function startTls(
   const forProcesses = files.processes && new Certificates(files.processes);
   const { peerListen } = flags;
   const place = peerListen === undefined ? undefined : placementOf({ ...flags, peerListen });
-  if (forProcesses && place && hasNoName(forProcesses)) {
-    // An empty server must hear the members of its former cluster, which its list may lack. It has nothing that they could take.
-    const addressesOf = (id: string): readonly string[] | undefined =>
-      handshake.cluster.hex === '' ? undefined : handshake.peers.addressesOf(id);
-    forProcesses.naming = { ...forProcesses.naming, addressesOf };
-  }
+  const isAlone = place?.cluster.servers.size === 1 && flags.cluster === undefined;
+  const own = {
+    ...flags,
+    address: place?.peers.isDefault === false ? place.peers.advertise : undefined,
+  };
+  const unnamed =
+    forProcesses && place && hasNoName(forProcesses)
+      ? new UnnamedPeers(handshake, forProcesses, {
+          isAlone,
+          ignoresNames: ignoresNames(own, forProcesses),
+        })
+      : undefined;
+  if (forProcesses && unnamed) forProcesses.naming = { ...forProcesses.naming, unnamed };
   const faultOfPeer = (cert: string | undefined): string | undefined => {
-    const address = place?.peers.isDefault === false ? place.peers.advertise : undefined;
-    const why = whyNoPeer(cert, forProcesses?.naming ?? {}, { ...flags, address });
+    const why = whyNoPeer(cert, forProcesses?.naming ?? {}, own);
     return why && `other processes will refuse ${files.processes?.cert}: ${why}`;
   };
   const message = faultOfPeer(forProcesses?.contents.cert);
   if (message !== undefined) {
-    const isAlone = place?.cluster.servers.size === 1 && flags.cluster === undefined;
     if (!isAlone && !acceptsPlain) throw new KeychainError('BAD_REQUEST', message);
     log.warn({}, message);
   }
@@ -82,11 +93,19 @@ export function startTls(
       'min',
     );
   }
+  const admitsInstallers = flags.followsEtcd === true && flags.operatorCertAllowedCn === undefined;
   return {
+    unnamed,
     clients: forClients && {
       ...{ certificates: forClients, ciphers, acceptsPlain },
       maxVersion: maxVersionOf(flags),
-      access: new Access({ isForProcesses: false, clientAuth, asksChain: true, audit }),
+      access: new Access({
+        isForProcesses: false,
+        clientAuth,
+        asksChain: true,
+        admitsInstallers,
+        audit,
+      }),
     },
     processes: forProcesses && {
       ...{ certificates: forProcesses, ciphers, acceptsPlain },
@@ -106,31 +125,41 @@ function hasNoName({ contents: { cert }, naming }: Certificates): boolean {
   return certificate !== undefined && identityOf(certificate, naming).names.length === 0;
 }
 
-/** Why a certificate cannot open a peer port. @param own `address`: the peer address of a server, if its flags name it */
+/** Does the CA alone say who is a peer, as in etcd? A witness would never learn that users are on. */
+function ignoresNames(own: OwnPeer, { contents: { cert } }: Certificates): boolean {
+  const { followsEtcd, peerCertAllowedCn, operatorCertAllowedCn, witness } = own;
+  if (!followsEtcd || witness || (peerCertAllowedCn ?? operatorCertAllowedCn)) return false;
+  const passes = (ignoresNames: boolean): boolean =>
+    whyNoPeer(cert, { unnamed: { ignoresNames, addressesOf: () => undefined } }, own) === undefined;
+  return !passes(false) && passes(true);
+}
+
+/** Why a certificate cannot open a peer port. */
 function whyNoPeer(
   cert: string | undefined,
   naming: Naming,
-  { id, peerListen, address }: OwnPlace & { readonly address: string | undefined },
+  { id, peerListen, address }: OwnPeer,
 ): string | undefined {
   if (cert === undefined) return undefined;
   const certificate = new X509Certificate(cert);
-  const addressesOf = naming.addressesOf && (() => (address === undefined ? undefined : [address]));
-  const [name, ...more] = identityOf(certificate.toLegacyObject(), {
-    ...naming,
-    addressesOf,
-  }).names;
+  const unnamed = naming.unnamed && {
+    ignoresNames: naming.unnamed.ignoresNames,
+    addressesOf: () => (address === undefined ? undefined : [address]),
+  };
+  const [name, ...more] = identityOf(certificate.toLegacyObject(), { ...naming, unnamed }).names;
   const isServer = peerListen !== undefined;
   const holder = `${isServer ? 'server' : 'ROLE'}/${id}`;
   const remedy = `Make certificates with \`keychaindb certs ${holder}=HOST …\` or your own CA, and give them to --peer-cert-file, --peer-key-file and --peer-trusted-ca-file. Clients can keep theirs`;
   if (name === undefined) {
-    const without = addressesOf
+    const without = unnamed
       ? `. Without it, a certificate needs the common name ${id}, the key usages serverAuth and clientAuth, and the host of ${address ?? 'the peer address'}`
       : '';
     return `it lacks the URI keychaindb://${holder} among its alternative names, which tells a peer from a client, and --peer-cert-allowed-cn does not list its common name${without}. ${remedy}`;
   }
   if (!isServer) return undefined;
   if (name !== anyServer && more.length === 0 && (name.role !== 'server' || name.id !== id)) {
-    return `it is for ${uriOf(name)}, not keychaindb://${holder}. ${remedy}`;
+    const flag = unnamed ? ', or list the common names of all peers in --peer-cert-allowed-cn' : '';
+    return `it is for ${uriOf(name)}, not keychaindb://${holder}. ${remedy}${flag}`;
   }
   // A certificate that names no usage may have all.
   if (certificate.keyUsage === undefined || isTwoWay(certificate.keyUsage)) return undefined;

@@ -4,7 +4,8 @@ import type {
   EtcdMember,
   View,
 } from '../../gen/keychaindb/v1/coordinator.js';
-import { answersClients, etcdMembersOf, nodesOf } from '../../model/view.js';
+import { hasMemberIds } from '../../model/servers.js';
+import { announces, answersClients, etcdMembersOf, nodesOf } from '../../model/view.js';
 
 /*
  * etcd's tools announce a member before it starts, and know it by a number from then on. The view keeps these announcements for etcd's
@@ -22,8 +23,9 @@ interface Refusal {
 /** The members after the change; the same list if they are as requested already. */
 export function changedEtcdMembers(
   view: View,
-  { id, node, change }: ChangeEtcdMemberRequest,
+  { id, node, change, urls: given }: ChangeEtcdMemberRequest,
 ): readonly EtcdMember[] | Refusal {
+  const urls = hasMemberIds(view) ? given : undefined;
   const all = etcdMembersOf(view);
   const known = all.find((each) => each.id === id);
   const others = all.filter((each) => each !== known);
@@ -33,18 +35,19 @@ export function changedEtcdMembers(
     case 'add': {
       if (known !== undefined) return all;
       const { address, learner } = change.value;
-      const added = [...all, { id, node: '', address, learner }];
+      const added = [...all, { id, node: '', address, learner, urls }];
       if (added.filter((each) => each.node === '').length <= unstartedMax)
-        return whyTaken(view, address, others) ?? added;
+        return whyTaken(nodesOf(view), others, { address, urls }) ?? added;
       const message = `${unstartedMax} members were added and have not started: start or remove one first`;
       return { reason: 'BAD_REQUEST', message };
     }
     case 'address': {
       if (known === undefined && server === undefined) return notFound;
       const address = change.value === server?.address ? '' : change.value;
-      if (address === (known?.address ?? '')) return all;
-      const moved = { id, node, learner: false, ...known, address };
-      return whyTaken(view, address, others) ?? [...others, moved];
+      if (address === (known?.address ?? '') && urls === known?.urls) return all;
+      const moved = { id, node, learner: false, ...known, address, urls };
+      const nodes = nodesOf(view).filter((each) => each !== server);
+      return whyTaken(nodes, others, { address, urls }) ?? [...others, moved];
     }
     case 'promote':
       if (known === undefined) return notFound;
@@ -65,10 +68,19 @@ export function changedEtcdMembers(
   }
 }
 
-function whyTaken(view: View, address: string, others: readonly EtcdMember[]): Refusal | undefined {
-  const isTaken = [...nodesOf(view), ...others].some((each) => each.address === address);
-  if (address === '' || !isTaken) return undefined;
-  return { reason: 'ADDRESS_IN_USE', message: `${address} is the address of another member` };
+type Announced = Pick<EtcdMember, 'address' | 'urls'>;
+
+function whyTaken(
+  nodes: readonly Announced[],
+  others: readonly Announced[],
+  { address, urls }: Announced,
+): Refusal | undefined {
+  const wanted = [address, ...(urls?.split(',') ?? []).map((url) => url.replace(/^\w+:\/\//, ''))];
+  const taken = wanted.find(
+    (at) => at !== '' && [...nodes, ...others].some((m) => announces(m, at)),
+  );
+  if (taken === undefined) return undefined;
+  return { reason: 'ADDRESS_IN_USE', message: `${taken} is the address of another member` };
 }
 
 /** A new node becomes the member that was announced at its address. A node that moves or leaves ends its announcement. */
@@ -79,13 +91,18 @@ export function withEtcdMembers(before: View, next: View): View {
   const members = next.etcdMembers.members.flatMap((member) => {
     if (member.node === '') {
       const added = nodes.find(
-        ({ id, address }) => !formerly.has(id) && address === member.address,
+        ({ id, address }) => !formerly.has(id) && announces(member, address),
       );
       return added === undefined ? member : { ...member, node: added.id, address: '' };
     }
     const node = nodes.find(({ id }) => id === member.node);
     if (node === undefined || !formerly.has(node.id)) return [];
-    return node.address === formerly.get(node.id) ? member : { ...member, address: '' };
+    if (node.address === formerly.get(node.id)) return member;
+    return {
+      ...member,
+      address: '',
+      urls: announces(member, node.address) ? member.urls : undefined,
+    };
   });
   return { ...next, etcdMembers: members.length === 0 ? undefined : { members } };
 }

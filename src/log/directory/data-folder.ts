@@ -71,6 +71,8 @@ export interface Notes {
   readonly address?: string;
   /** When this node began with an empty directory in place of one that the cluster knew, in wall milliseconds. */
   readonly replacedAt?: number;
+  /** Whether users were on when this node ran last. A start must know that before it listens. */
+  readonly hasUsers?: boolean;
   /** This coordinator has found that its store is an older copy. It must never vote with it again. */
   readonly isRolledBack?: boolean;
   /** With `isRolledBack`: it has taken itself for the only voter, until a later voter at this host:port has called. */

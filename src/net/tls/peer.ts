@@ -1,6 +1,6 @@
-import type { Socket } from 'node:net';
+import { isIP, type Socket } from 'node:net';
 import { checkServerIdentity, type PeerCertificate, TLSSocket } from 'node:tls';
-import { addressOf } from '../../base/address.js';
+import { addressOf, isLoopback } from '../../base/address.js';
 import {
   anyServer,
   type CertifiedName,
@@ -14,11 +14,18 @@ export interface Naming {
   /** Their holders may act as any server. */
   readonly serverNames?: readonly string[] | undefined;
   readonly operatorNames?: readonly string[] | undefined;
-  /**
-   * Set if the servers' certificates have no URI, as kubeadm's. A certificate for both directions is then the server that its common name
-   * names. Many CAs give clients both usages, too, so it must also be valid for one of these addresses. Undefined: for any.
-   */
-  readonly addressesOf?: ((id: string) => readonly string[] | undefined) | undefined;
+  /** Set if the servers' certificates have no URI, as kubeadm's. */
+  readonly unnamed?: UnnamedRule | undefined;
+}
+
+/** A certificate for both directions is the server that its common name names. */
+export interface UnnamedRule {
+  /** It is any server instead, and may also name no usage. */
+  readonly ignoresNames: boolean;
+  /** Many CAs give clients both usages, too, so it must also be valid for one of these addresses. Undefined: for any. */
+  addressesOf(id: string): readonly string[] | undefined;
+  /** Is it this server's certificate? The server and its workers call it, too. */
+  isOwn?(certificate: PeerCertificate): boolean;
 }
 
 const peers = new WeakMap<Socket, Peer>();
@@ -47,32 +54,52 @@ function readPeer(socket: Socket, naming: Naming): Peer {
     const untrusted = whyUntrusted(socket.authorizationError, certificate);
     return { address, hasTls: true, untrusted };
   }
-  return { address, hasTls: true, identity: identityOf(certificate, naming) };
+  const isHere = remoteAddress === socket.localAddress || isLoopback(remoteAddress);
+  const from = isHere ? undefined : remoteAddress.replace(/^::ffff:(?=\d+\.)/, '');
+  return { address, hasTls: true, identity: identityOf(certificate, naming, from) };
 }
 
-export function identityOf(certificate: PeerCertificate, naming: Naming): Identity {
+/** @param from the IP address of the other end; undefined: it is on this machine */
+export function identityOf(certificate: PeerCertificate, naming: Naming, from?: string): Identity {
   const { subject, subjectaltname = '' } = certificate;
-  const { serverNames = [], operatorNames = [], addressesOf } = naming;
+  const { serverNames = [], operatorNames = [], unnamed } = naming;
   // A subject may have several common names: Node then gives a list. A CA may have checked only one of them, so they give no role.
   const [commonName, ...more] = [subject?.CN].flat();
+  const id = more.length === 0 ? commonName : undefined;
   const names = certifiedNames(subjectaltname);
-  if (commonName === undefined || more.length > 0) return { commonName, names };
-  if (serverNames.includes(commonName)) return { commonName, names: [anyServer] };
-  if (operatorNames.includes(commonName))
-    return { commonName, names: [...names, { role: 'operator', id: commonName }] };
-  if (addressesOf === undefined || names.length > 0 || !isTwoWay(certificate.ext_key_usage))
-    return { commonName, names };
+  if (id !== undefined && serverNames.includes(id)) return { commonName, names: [anyServer] };
+  if (id !== undefined && operatorNames.includes(id))
+    return { commonName, names: [...names, { role: 'operator', id }] };
+  if (from === undefined && unnamed?.isOwn?.(certificate))
+    return { commonName, names: [anyServer] };
+  const claimed = unnamed && names.length === 0 ? serverOf(certificate, id, unnamed) : undefined;
+  if (unnamed === undefined || claimed === undefined) return { commonName, names };
+  // As in etcd, the caller must come from an address in its certificate. Its DNS names are not looked up.
+  const isAway = claimed === anyServer && from !== undefined && !isValidFor(certificate, from);
+  const admits = (host: string): boolean =>
+    isValidFor(certificate, host) && !(isAway && isIP(host) !== 0);
   let proven: readonly CertifiedName[] | undefined;
   return {
     commonName,
     // A new server may connect before this one has seen its MemberAdd.
     get names(): readonly CertifiedName[] {
       if (proven !== undefined) return proven;
-      if (addressesOf(commonName)?.some((at) => isValidAt(certificate, at)) === false) return [];
-      proven = [{ role: 'server', id: commonName }];
+      if (unnamed.addressesOf(claimed.id)?.some((at) => admits(addressOf(at).host)) === false)
+        return [];
+      proven = [claimed];
       return proven;
     },
   };
+}
+
+/** The server that a certificate without a URI may stand for. */
+function serverOf(
+  { ext_key_usage: usages }: PeerCertificate,
+  id: string | undefined,
+  { ignoresNames }: UnnamedRule,
+): CertifiedName | undefined {
+  if (ignoresNames) return usages === undefined || isTwoWay(usages) ? anyServer : undefined;
+  return id !== undefined && isTwoWay(usages) ? { role: 'server', id } : undefined;
 }
 
 /** Does it name the extended key usages serverAuth and clientAuth? */
@@ -81,9 +108,9 @@ export function isTwoWay(usages: readonly string[] = []): boolean {
 }
 
 /** Without alternative names Node would compare the host with the common name, which proves nothing here. */
-function isValidAt(certificate: PeerCertificate, address: string): boolean {
+function isValidFor(certificate: PeerCertificate, host: string): boolean {
   const named = { ...certificate, subject: { ...certificate.subject, CN: '' } };
-  return checkServerIdentity(addressOf(address).host, named) === undefined;
+  return checkServerIdentity(host, named) === undefined;
 }
 
 /** Says in words why a certificate does not count. @param error as Node gives it: an error, or only its code */

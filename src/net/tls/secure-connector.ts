@@ -187,8 +187,10 @@ export async function shakeHands(options: ConnectionOptions): Promise<TLSSocket>
 
 /** A server without a URI must have a certificate for the address that was dialled, or for one that it is known by. */
 function namingAt(dialed: string, naming: Naming): Naming {
-  const { addressesOf } = naming;
-  return { ...naming, addressesOf: addressesOf && ((id) => [dialed, ...(addressesOf(id) ?? [])]) };
+  const { unnamed } = naming;
+  if (unnamed === undefined) return naming;
+  const addressesOf = (id: string): string[] => [dialed, ...(unnamed.addressesOf(id) ?? [])];
+  return { ...naming, unnamed: { ...unnamed, addressesOf } };
 }
 
 function namesNoProcess({ identity }: Peer): string | undefined {

@@ -9,7 +9,7 @@ import { nameOf, newMemberId } from '../../model/servers.js';
 import { everyoneIn, listedIn } from '../../model/view.js';
 import type { RaftOptions } from '../../raft/runtime.js';
 import type { FreshCoordinator } from '../admission.js';
-import { verbsOf } from '../host.js';
+import { stopTrustingCa, verbsOf } from '../host.js';
 import type { Inspection, LifeInput } from '../life.js';
 import { adoptStored, retiredVoters } from '../stored-cluster.js';
 import { askForPeer, findingOfUnopened, isUnreadable } from '../stores/findings.js';
@@ -91,6 +91,8 @@ export class Bootstrap {
     this.#inspected = await inspect(own);
     if (await emptyOutgrownNode(own, this.#inspected)) return this.inspect();
     const { node, stored, vote, restoredFrom } = this.#inspected;
+    if (node && own.host.unnamedPeers?.ignoresNames && (await hasUsers(node, own)))
+      stopTrustingCa(own.host);
     if (own.config.peers?.isDefault)
       own.address = stored?.address ?? node?.notes.address ?? own.address;
     await takeNewName(own, this.#inspected);
@@ -150,9 +152,8 @@ export class Bootstrap {
     if (input.type !== 'Admitted') return input;
     this.#stayInCluster();
     // K4.
-    const [{ config, host, keys }, { node }] = [this.#own, this.#found];
-    if (config.node?.needsKey || (node && (await ledgerAtRest(node, host)))?.users.enabled)
-      keys.closeAtOnce();
+    const [{ config, keys }, { node }] = [this.#own, this.#found];
+    if (config.node?.needsKey || (node && (await hasUsers(node, this.#own)))) keys.closeAtOnce();
     return input;
   }
 
@@ -218,6 +219,11 @@ export class Bootstrap {
     if (own.isServer) return serverPart(own, found, this.#empty !== undefined);
     return separateCoordinator(own, found.vote);
   }
+}
+
+/** A restored or upgraded store has no note, so its log is read. */
+async function hasUsers(node: DataFolder, { host }: Starting): Promise<boolean> {
+  return node.notes.hasUsers ?? (await ledgerAtRest(node, host))?.users.enabled ?? false;
 }
 
 /** The directory of the node is made or replaced last, when the coordinator of this process can be asked. */

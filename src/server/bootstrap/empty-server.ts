@@ -13,7 +13,7 @@ import { newMemberId, votersMax } from '../../model/servers.js';
 import type { Listener } from '../../net/http/endpoint.js';
 import { type Method, unary } from '../../rpc/method.js';
 import { retriedVerbs } from '../../rpc/retry/cluster-verbs.js';
-import type { Host } from '../host.js';
+import { type Host, stopTrustingCa } from '../host.js';
 import { listenForProbes, peerRefusals, WaitReason } from '../waiting.js';
 import { type FoundingStep, foundingStep, inOrder, listText } from './founding.js';
 import { helloOf, sayHello } from './hello.js';
@@ -38,10 +38,15 @@ function memberAnswer(id: string, clusterId: string): MeetResponse {
 export function meetMethod(
   { id, witness, host }: Starting,
   called: (request: MeetRequest) => void,
+  hasUsers: () => boolean | undefined,
 ): Method {
   return unary(RaftService.meet, (_call, request) => {
     called(request);
-    return { ...memberAnswer(id, host.handshake.cluster.hex), isWitness: witness && true };
+    return {
+      ...memberAnswer(id, host.handshake.cluster.hex),
+      isWitness: witness && true,
+      hasUsers: hasUsers() || undefined,
+    };
   });
 }
 
@@ -130,7 +135,7 @@ export class EmptyServer {
     const asking = callers
       .filter(({ address }) => /:\d+$/.test(address))
       .map(async (caller): Promise<JoinStep | undefined> => {
-        const answer = await meet(caller.address, this.#host);
+        const answer = await this.#meet(caller.address);
         if (typeof answer === 'string') return undefined;
         const { clusterId, list } = answer;
         if (clusterId !== '') return { type: 'join', clusterId, addresses: [caller.address] };
@@ -138,6 +143,12 @@ export class EmptyServer {
         return undefined;
       });
     return (await Promise.all(asking)).find((step) => step !== undefined);
+  }
+
+  async #meet(address: string): Promise<MeetResponse | string> {
+    const answer = await meet(address, this.#host);
+    if (typeof answer === 'object' && answer.hasUsers) stopTrustingCa(this.#host);
+    return answer;
   }
 
   #answer(): MeetResponse {
@@ -154,7 +165,7 @@ export class EmptyServer {
     const began = clock.monotonic();
     const others = [...list].filter(([named]) => named !== id);
     const answers = await Promise.all(
-      others.map(async ([named, address]) => [named, await meet(address, this.#host)] as const),
+      others.map(async ([named, address]) => [named, await this.#meet(address)] as const),
     );
     const last = this.#lastCall;
     const caller =

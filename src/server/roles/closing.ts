@@ -6,7 +6,7 @@ import { everyoneIn } from '../../model/view.js';
 import type { Enabling } from '../../proxy/login/logins.js';
 import { writeAttemptMs } from '../../rpc/retry/retry.js';
 import { errorResult } from '../../rpc/streams/operation-error.js';
-import type { Host } from '../host.js';
+import { clientsPassForPeers, type Host } from '../host.js';
 
 /** Milliseconds between two questions whether a process is closed. */
 const pollMs = 25;
@@ -18,7 +18,7 @@ const keylessProxy =
 
 /**
  * K1: `auth enable` waits for the peer ports to close, but not beyond `waitMsMax`: its success does not prove that they have.
- * It is refused where it would cut this proxy off.
+ * It is refused where it would cut this proxy off, or where clients pass for peers.
  * @param isOfServer the proxy gets the key from its server
  */
 export function closing(
@@ -26,8 +26,12 @@ export function closing(
   isOfServer: boolean,
   viewOf: () => View | undefined,
 ): Enabling | undefined {
-  if (host.handshake.keys === undefined) return undefined;
+  const { handshake, unnamedPeers } = host;
+  if (handshake.keys === undefined && unnamedPeers?.ignoresNames !== true) return undefined;
   return async (asked, enable) => {
+    if (unnamedPeers?.isCaInUse)
+      return errorResult(asked.id, new KeychainError('BAD_REQUEST', clientsPassForPeers));
+    if (handshake.keys === undefined) return enable();
     if (!isOfServer && host.hasPeerTls !== true)
       return errorResult(asked.id, new KeychainError('BAD_REQUEST', keylessProxy));
     const until = host.clock.monotonic() + waitMsMax;

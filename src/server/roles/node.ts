@@ -34,7 +34,7 @@ import type { Method } from '../../rpc/method.js';
 import type { Span } from '../../telemetry/span.js';
 import { describeEviction } from '../../telemetry/view-spans.js';
 import type { NodeConfig, ServerConfig } from '../config.js';
-import { type Host, verbsOf } from '../host.js';
+import { type Host, stopTrustingCa, verbsOf } from '../host.js';
 import type { KeyExchange } from '../key-exchange.js';
 import type { Restart } from '../life.js';
 import { type AcceptsCluster, keepAddresses, keepKey, ownCoordinators } from '../stored-cluster.js';
@@ -72,6 +72,8 @@ export class NodeRole {
   readonly serving$ = new BehaviorSubject(false);
   /** Undefined while the node does not serve. The proxy of this server answers writes by it (R15). */
   readonly watermark$ = new BehaviorSubject<LogPosition | undefined>(undefined);
+  /** As the notes of the directory have it, or get it. */
+  hasUsers: boolean | undefined;
   readonly #plan: NodePlan;
   readonly #config: ServerConfig;
   readonly #host: Host;
@@ -98,6 +100,7 @@ export class NodeRole {
     const { metrics } = host.telemetry;
     this.id = id;
     this.#plan = plan;
+    this.hasUsers = folder.notes.hasUsers;
     this.#announced = folder.contact?.coordinators ?? [];
     host.handshake.peers.expectCoordinators(this.#announced);
     this.#config = config;
@@ -283,8 +286,14 @@ export class NodeRole {
 
   /** K1. */
   #closeIfNeeded({ ledger, seen }: NodeState): void {
-    const { needsKey, keys } = this.#plan;
-    if ((needsKey || ledger.committedUsers.enabled) && seen !== undefined) keys.close();
+    const { needsKey, keys, folder } = this.#plan;
+    const { enabled: hasUsers } = ledger.committedUsers;
+    if ((needsKey || hasUsers) && seen !== undefined) keys.close();
+    if (hasUsers === this.hasUsers) return;
+    this.hasUsers = hasUsers;
+    // A process that must exit stores the note first, so that its next start opens no port.
+    const noted = folder.storeNotes({ hasUsers });
+    noted.then(() => hasUsers && stopTrustingCa(this.#host)).catch(this.#host.fatal);
   }
 
   #optionsOf(identity: NodeOptions['identity'], { log, records }: Store): NodeOptions {

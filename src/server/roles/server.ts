@@ -450,7 +450,11 @@ class Server {
       flag: this.#own.probes === undefined ? '--listen' : '--peer-listen',
       methods: [
         ...(coordinator ? withStoredStatus(coordinator.methods, proxy?.storedStatus) : []),
-        meetMethod(this.#own, (request) => this.#rivals?.called(request)),
+        meetMethod(
+          this.#own,
+          (request) => this.#rivals?.called(request),
+          () => node?.hasUsers,
+        ),
         ...(node?.methods ?? []),
         ...(proxy === undefined ? [] : [relayMethod(this.#host.network, () => proxy.proxy.view)]),
         ...(this.#recovery?.methods ?? []),

@@ -295,6 +295,8 @@ export interface EtcdMember {
   readonly address: string;
   /** It was added as a learner, and no `MemberPromote` has succeeded yet. The leader does not promote it. */
   readonly learner: boolean;
+  /** Its peer URLs with commas between them, unless they are only its address with the servers' scheme. From record level 6 on. */
+  readonly urls?: string | undefined;
 }
 
 /** Stores that have every committed entry, although no SERVING member has them (C4). */
@@ -483,14 +485,18 @@ export interface ChangeEtcdMemberRequest {
   readonly id: string;
   /** With `address` and `promote`: the node that has this number, if it was never announced. */
   readonly node: string;
-  readonly change: { readonly $case: "add"; readonly value: AddEtcdMember } | {
-    readonly $case: "address";
-    readonly value: string;
-  } | //
-  /** Refused with MEMBER_BEHIND until its copy is current. Returns when it serves and votes. */
-  { readonly $case: "promote"; readonly value: Nothing } | //
-  /** Of a member that has not started. */
-  { readonly $case: "withdraw"; readonly value: Nothing } | undefined;
+  readonly change:
+    | { readonly $case: "add"; readonly value: AddEtcdMember }
+    | { readonly $case: "address"; readonly value: string }
+    | //
+    /** Refused with MEMBER_BEHIND until its copy is current. Returns when it serves and votes. */
+    { readonly $case: "promote"; readonly value: Nothing }
+    | //
+    /** Of a member that has not started. */
+    { readonly $case: "withdraw"; readonly value: Nothing }
+    | undefined;
+  /** With `add` and `address`: as EtcdMember's. */
+  readonly urls?: string | undefined;
 }
 
 export interface AddEtcdMember {
@@ -2280,7 +2286,7 @@ export const EtcdMembers: MessageFns<EtcdMembers> = {
 };
 
 function createBaseEtcdMember(): EtcdMember {
-  return { id: "", node: "", address: "", learner: false };
+  return { id: "", node: "", address: "", learner: false, urls: undefined };
 }
 
 export const EtcdMember: MessageFns<EtcdMember> = {
@@ -2296,6 +2302,9 @@ export const EtcdMember: MessageFns<EtcdMember> = {
     }
     if (message.learner !== false) {
       writer.bool(32, message.learner);
+    }
+    if (message.urls !== undefined) {
+      writer.string(42, message.urls);
     }
     return writer;
   },
@@ -2343,6 +2352,14 @@ export const EtcdMember: MessageFns<EtcdMember> = {
             }
 
             message.learner = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.urls = reader.string();
             continue;
           }
         }
@@ -3933,7 +3950,7 @@ export const HelloResponse: MessageFns<HelloResponse> = {
 };
 
 function createBaseChangeEtcdMemberRequest(): ChangeEtcdMemberRequest {
-  return { id: "", node: "", change: undefined };
+  return { id: "", node: "", change: undefined, urls: undefined };
 }
 
 export const ChangeEtcdMemberRequest: MessageFns<ChangeEtcdMemberRequest> = {
@@ -3957,6 +3974,9 @@ export const ChangeEtcdMemberRequest: MessageFns<ChangeEtcdMemberRequest> = {
       case "withdraw":
         Nothing.encode(message.change.value, writer.fork(50)).join();
         break;
+    }
+    if (message.urls !== undefined) {
+      writer.string(58, message.urls);
     }
     return writer;
   },
@@ -4020,6 +4040,14 @@ export const ChangeEtcdMemberRequest: MessageFns<ChangeEtcdMemberRequest> = {
             }
 
             message.change = { $case: "withdraw", value: Nothing.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.urls = reader.string();
             continue;
           }
         }

@@ -53,7 +53,11 @@ export interface MeetResponse {
     | boolean
     | undefined;
   /** The newest level of records that it reads. */
-  readonly records?: number | undefined;
+  readonly records?:
+    | number
+    | undefined;
+  /** Only from a member: users are on. */
+  readonly hasUsers?: boolean | undefined;
 }
 
 export interface PrepareRecordsRequest {
@@ -314,7 +318,16 @@ export const ListedCaller: MessageFns<ListedCaller> = {
 };
 
 function createBaseMeetResponse(): MeetResponse {
-  return { id: "", clusterId: "", list: "", token: "", pledge: "", isWitness: undefined, records: undefined };
+  return {
+    id: "",
+    clusterId: "",
+    list: "",
+    token: "",
+    pledge: "",
+    isWitness: undefined,
+    records: undefined,
+    hasUsers: undefined,
+  };
 }
 
 export const MeetResponse: MessageFns<MeetResponse> = {
@@ -339,6 +352,9 @@ export const MeetResponse: MessageFns<MeetResponse> = {
     }
     if (message.records !== undefined) {
       writer.uint32(56, message.records);
+    }
+    if (message.hasUsers !== undefined) {
+      writer.bool(64, message.hasUsers);
     }
     return writer;
   },
@@ -410,6 +426,14 @@ export const MeetResponse: MessageFns<MeetResponse> = {
             }
 
             message.records = reader.uint32();
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.hasUsers = reader.bool();
             continue;
           }
         }
