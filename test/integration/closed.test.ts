@@ -156,8 +156,8 @@ t.test("with users, a worker's certificate opens no peer port", needs('openssl')
   t.teardown(() => own.stop());
   const machine = await machineOf(installers.Kubespray, 1);
   const { name } = machine;
-  const start = (settings = {}): Promise<void> => {
-    own.add(processOf(installers.Kubespray, machine, own.dir, settings), [name]);
+  const start = (settings = {}, ...flags: string[]): Promise<void> => {
+    own.add({ ...processOf(installers.Kubespray, machine, own.dir, settings), flags }, [name]);
     return own.launch(name);
   };
   own.tls = ofKubespray(new Pki(own.dir), 'etcd-node-worker');
@@ -175,6 +175,8 @@ t.test("with users, a worker's certificate opens no peer port", needs('openssl')
 
   await start();
   await own.client().auth.enable();
+  const add = () => own.json(name, '/v3/cluster/member/add', { peerURLs: ['https://127.0.0.1:1'] });
+  t.match(await add(), { message: /user name is empty/ }, 'only root changes the members');
   await isClosed('a lone server stops to trust the CA');
 
   const second = await machineOf(installers.Kubespray, 2);
@@ -186,7 +188,9 @@ t.test("with users, a worker's certificate opens no peer port", needs('openssl')
     t.not(code, 0);
     t.match(own.log(which.name).trim().split('\n').at(-1), /^(?!.*admits).*--peer-cert-allowed-cn/);
   };
-  await start({ 'peer-cert-allowed-cn': 'etcd-member-node1,etcd-member-node2' });
+  const peers = { 'peer-cert-allowed-cn': 'etcd-member-node1,etcd-member-node2' };
+  await start(peers, '--operator-cert-allowed-cn=etcd-admin-node1');
+  t.match(await add(), { message: /a common name in --operator-cert-allowed-cn/ });
   await refusesToRun(second);
   await isClosed('the flag lists the peers');
   await refusesToRun(machine);

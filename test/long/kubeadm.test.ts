@@ -173,7 +173,7 @@ t.test('kubeadm grows a control plane to three nodes, and shrinks it', { skip },
   const asClient = call(lab.named(a), 'cluster/member/remove', { ID: '1' }, callMs, {
     tls: ofApiServer,
   });
-  await t.rejects(asClient, /operator/, 'the API server changes no member');
+  await t.rejects(asClient, /member not found/, 'as in etcd, every client may change the members');
 
   // `kubeadm upgrade` writes a manifest that lists only the node itself.
   await lab.kill(b);
