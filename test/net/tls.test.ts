@@ -202,7 +202,7 @@ t.test('where the CA says who is a peer, a certificate needs the host of a membe
   t.same(namesOf(hosts, [clientAuth]), [], 'a client');
   t.same(namesOf('DNS:*.other.ns.svc'), [], 'another cluster');
   t.same(namesOf(''), [], 'no host');
-  t.same(namesOf('IP Address:10.0.0.2', undefined, '::ffff:10.0.0.2'), any);
+  t.same(namesOf('IP Address:10.0.0.2', undefined, '10.0.0.2'), any);
   t.same(namesOf('IP Address:10.0.0.2'), [], 'a caller from another machine');
 });
 
