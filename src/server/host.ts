@@ -11,7 +11,6 @@ import type { QuarantinedCopy } from '../log/directory/set-aside.js';
 import type { Store } from '../log/open-log.js';
 import type { Endpoint, Listener } from '../net/http/endpoint.js';
 import type { HealthCheck } from '../net/http/health.js';
-import type { UnnamedPeers } from '../net/tls/unnamed-peers.js';
 import type { NodePlace } from '../proxy/routing/state.js';
 import type { RaftHandle } from '../raft/runtime.js';
 import type { CallMemory } from '../rpc/account.js';
@@ -59,8 +58,8 @@ export interface Host {
   readonly hasClientTls: boolean;
   /** The other processes do. */
   readonly hasPeerTls?: boolean;
-  /** Set for a server whose peer certificate has no URI. */
-  readonly unnamedPeers?: UnnamedPeers | undefined;
+  /** Set for a server whose peer certificate has no URI: see net/tls/unnamed-peers.ts. */
+  readonly unnamedPeers?: { ignoresNames: boolean; readonly isCaInUse: boolean } | undefined;
   readonly clientAuth: ClientAuth;
   /** Rejects with ADDRESS_IN_USE. An endpoint with `operators` is one for clients. */
   listen(endpoint: Endpoint): Promise<Listener>;

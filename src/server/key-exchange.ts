@@ -12,7 +12,6 @@ import { addCommand } from '../model/servers.js';
 import type { Endpoint, Listener } from '../net/http/endpoint.js';
 import type { KeyRing } from '../rpc/key-ring.js';
 import { type Method, unary } from '../rpc/method.js';
-import type { Intent } from './bootstrap/intent.js';
 import type { Host } from './host.js';
 import { Recipient, wrap } from './key-wrap.js';
 import { WaitReason } from './waiting.js';
@@ -24,7 +23,15 @@ const shareMs = 200;
 /** Milliseconds for which a process that has got its first key spreads it, before it ends the streams of those that lack it. */
 const spreadMs = 500;
 
-type Own = Pick<Intent, 'id' | 'address' | 'listen' | 'isServer' | 'wantsSpare'>;
+interface Own {
+  readonly id: string;
+  /** host:port at which the others reach it. */
+  readonly address: string;
+  /** host:port on which it listens for its peers; empty: it has no peer port. */
+  readonly listen: string;
+  readonly isServer: boolean;
+  readonly wantsSpare: boolean;
+}
 
 /** K1, K3: draws, fetches and gives the cluster key. Without a ring it does nothing: certificates then keep strangers out. */
 export class KeyExchange {
