@@ -37,7 +37,7 @@ export class RecentChanges {
     keep(this.#views, { at: at ?? Math.max(0, ...times), view });
     for (const each of evicted) {
       keep(this.#evictions, { ...each, epoch: view.epoch, at: at ?? 0 });
-      this.pauses.evicted(each.id);
+      this.pauses.evicted(each.id, view.epoch);
     }
   }
 

@@ -39,8 +39,8 @@ t.test('the events are those of the views, and the pauses that the servers state
     ],
   };
   const pauses = [
-    { from: 1_300, to: 3_000, lost: ['a'], wasShort: false },
-    { from: 9_000, to: null, lost: [], wasShort: true },
+    { from: 1_300, to: 3_000, lost: ['a'], lostAt: [1_300], wasShort: false, beganEarlier: false },
+    { from: 9_000, to: null, lost: [], lostAt: [], wasShort: true, beganEarlier: false },
   ];
   t.same(
     happeningsOf(history(views, { pauses })).map(({ at, text }) => `${at} ${text}`),
@@ -73,6 +73,17 @@ t.test('a loss that no view records begins with the last heartbeat, or is unknow
     { at: 100_000, id: 'a', text: 'a, the head, is silent', tone: 'bad' },
   ]);
   t.match(lanesOf(lost)[1]?.stretches.at(-1), { from: 0, phase: 'unknown' });
+});
+
+t.test('a member that was evicted long after its loss is silent meanwhile', async (t) => {
+  const views = { 0: [head, tail], 90000: [{ ...tail, role: 'only' }] };
+  const pause = { from: 5_000, to: 91_000, lost: ['a'], lostAt: [7_000], wasShort: false };
+  const past = history(views, { pauses: [{ ...pause, beganEarlier: true }] });
+  t.same(
+    lanesOf(past)[0]?.stretches.map(({ from, phase }) => `${from} ${phase}`),
+    ['0 serves', '7000 silent', '90000 out'],
+  );
+  t.match(happeningsOf(past)[0]?.text, 'a pause of at least 86.0 s');
 });
 
 function replica(id: string, source: string): Node {

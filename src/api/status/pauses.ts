@@ -7,6 +7,10 @@ export interface WritePause {
   readonly to: number | null;
   /** The members that the chain has waited for. */
   readonly lost: readonly string[];
+  /** For each of them, when it was last heard. */
+  readonly lostAt: readonly number[];
+  /** It began at `from` or before: no running coordinator has heard its beginning. */
+  readonly beganEarlier: boolean;
   /** The chain had fewer copies than its minimum. */
   readonly wasShort: boolean;
 }
@@ -30,10 +34,12 @@ export function pausesReport(answers: readonly HeardPauses[]): PausesReport {
   const all = answers.map(({ arrivedAt, watchedMs, pauses }) => ({
     since: Math.round(arrivedAt - watchedMs),
     pauses: pauses.map(
-      ({ fromAgoMs, toAgoMs, lost, wasShort }): WritePause => ({
+      ({ fromAgoMs, toAgoMs, lost, lostAgoMs, beganEarlier, wasShort }): WritePause => ({
         from: Math.round(arrivedAt - fromAgoMs),
         to: toAgoMs === undefined ? null : Math.round(arrivedAt - toAgoMs),
         lost,
+        lostAt: lostAgoMs.map((ago) => Math.round(arrivedAt - ago)),
+        beganEarlier,
         wasShort,
       }),
     ),
@@ -44,13 +50,11 @@ export function pausesReport(answers: readonly HeardPauses[]): PausesReport {
         endOf(pause) <= since + toleranceMs || pauses.some((other) => covers(other, pause)),
     );
   const agreed: WritePause[] = [];
-  for (const { pauses } of all) {
-    const isNew = (pause: WritePause): boolean => !agreed.some((other) => covers(other, pause));
-    agreed.push(...pauses.filter((pause) => isUndisputed(pause) && isNew(pause)));
-  }
+  for (const pause of all.flatMap(({ pauses }) => pauses).sort((a, b) => a.from - b.from))
+    if (isUndisputed(pause) && !agreed.some((other) => covers(other, pause))) agreed.push(pause);
   return {
     knownSince: all.length === 0 ? null : Math.min(...all.map(({ since }) => since)),
-    pauses: agreed.sort((a, b) => a.from - b.from),
+    pauses: agreed,
   };
 }
 
@@ -59,5 +63,6 @@ function endOf({ to }: WritePause): number {
 }
 
 function covers(outer: WritePause, inner: WritePause): boolean {
-  return outer.from <= inner.from + toleranceMs && endOf(outer) >= endOf(inner) - toleranceMs;
+  const hasBegun = outer.from <= (outer.beganEarlier ? endOf(inner) : inner.from + toleranceMs);
+  return hasBegun && endOf(outer) >= endOf(inner) - toleranceMs;
 }

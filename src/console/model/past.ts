@@ -33,6 +33,7 @@ export function pastOf(
     pauses: report.pauses.map((pause) => ({
       ...pause,
       from: pause.from + aheadMs,
+      lostAt: pause.lostAt.map((at) => at + aheadMs),
       to: pause.to === null ? null : pause.to + aheadMs,
     })),
     knownSince: report.knownSince === null ? null : report.knownSince + aheadMs,

@@ -70,9 +70,30 @@ function stretchesOf(id: string, { views, now }: History): Stretch[] {
   return stretches;
 }
 
-/** Without a quorum, no view records the loss of a member. */
+/** An eviction follows a loss sooner than this, unless the coordinators lack a quorum. */
+const evictionMs = 3_000;
+
+/** Without a quorum, no view records the loss of a member. The pauses have its time. */
+function withLosses(id: string, history: History): readonly Stretch[] {
+  const losses = history.pauses.flatMap(({ lost, lostAt, to: end }) => {
+    const at = lostAt[lost.indexOf(id)];
+    return at === undefined || end === null ? [] : { at, end };
+  });
+  return losses.reduce(
+    (stretches, { at, end }) =>
+      stretches.flatMap((each): Stretch[] => {
+        const to = Math.min(each.to, end);
+        if (each.phase !== 'serves' || at < each.from || to - at < evictionMs) return [each];
+        const rest = to < each.to ? [{ ...each, from: to }] : [];
+        return [{ ...each, to: at }, { from: at, to, phase: 'silent', role: '' }, ...rest];
+      }),
+    stretchesOf(id, history),
+  );
+}
+
+/** The status has a loss that lasts. */
 function withPresent(id: string, history: History): readonly Stretch[] {
-  const stretches = stretchesOf(id, history);
+  const stretches = withLosses(id, history);
   const [last, node] = [stretches.at(-1), history.present.find((each) => each.id === id)];
   const phase = node && phaseOf(node);
   if (last?.phase !== 'serves' || (phase !== 'silent' && phase !== 'unknown')) return stretches;
@@ -100,9 +121,11 @@ function happeningOf(pause: WritePause): Happening {
   return { at: to ?? from, id: '', text: pauseText(pause), tone: to === null ? 'bad' : 'plain' };
 }
 
-export function pauseText({ from, to, lost, wasShort }: WritePause): string {
+export function pauseText({ from, to, lost, wasShort, beganEarlier }: WritePause): string {
   const what =
-    to === null ? 'Writes stopped' : `Writes went on after a pause of ${secondsOf(to - from)}`;
+    to === null
+      ? 'Writes stopped'
+      : `Writes went on after a pause of ${beganEarlier ? 'at least ' : ''}${secondsOf(to - from)}`;
   const causes = [
     ...(lost.length > 0 ? [`lost ${lost.join(' and ')}`] : []),
     ...(wasShort ? ['had too few copies'] : []),

@@ -57,6 +57,7 @@ export function TimeLine(props: Props) {
         <li class="joins">catches up</li>
         <li class="out">outside the chain</li>
         <li class="gap">no write could be committed</li>
+        <li class="veiled">a member; unknown whether it ran</li>
         <li class="election">election</li>
       </ul>
       {news.length === 0 ? (
@@ -121,6 +122,16 @@ function Lanes({ history, knownSince, shownMs, width }: Props & { readonly width
       {lanes.map((each, index) => (
         <NodeLane key={each.id} of={each} y={index * lane.height} xOf={xOf} />
       ))}
+      {(knownSince ?? now) > begin && (
+        <rect
+          class="veil"
+          x={xOf(begin)}
+          width={xOf(knownSince ?? now) - xOf(begin)}
+          height={height - lane.height}
+        >
+          <title>No running coordinator knows whether these members ran</title>
+        </rect>
+      )}
       <WritesLane
         pauses={pauses.filter(({ to }) => (to ?? now) > begin)}
         y={lanes.length * lane.height}

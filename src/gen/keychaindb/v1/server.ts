@@ -65,6 +65,10 @@ export interface PastPause {
   readonly lost: readonly string[];
   /** The view had fewer copies than its minimum. */
   readonly wasShort: boolean;
+  /** For each of `lost`, the age of its last heartbeat. */
+  readonly lostAgoMs: readonly number[];
+  /** The chain had stopped already when this coordinator began to listen. */
+  readonly beganEarlier: boolean;
 }
 
 export interface PastView {
@@ -403,7 +407,7 @@ export const PastPauses: MessageFns<PastPauses> = {
 };
 
 function createBasePastPause(): PastPause {
-  return { fromAgoMs: 0, toAgoMs: undefined, lost: [], wasShort: false };
+  return { fromAgoMs: 0, toAgoMs: undefined, lost: [], wasShort: false, lostAgoMs: [], beganEarlier: false };
 }
 
 export const PastPause: MessageFns<PastPause> = {
@@ -419,6 +423,16 @@ export const PastPause: MessageFns<PastPause> = {
     }
     if (message.wasShort !== false) {
       writer.bool(32, message.wasShort);
+    }
+    if (message.lostAgoMs.length !== 0) {
+      writer.fork(42);
+      for (const v of message.lostAgoMs) {
+        writer.double(0, v);
+      }
+      writer.join();
+    }
+    if (message.beganEarlier !== false) {
+      writer.bool(48, message.beganEarlier);
     }
     return writer;
   },
@@ -466,6 +480,32 @@ export const PastPause: MessageFns<PastPause> = {
             }
 
             message.wasShort = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag === 41) {
+              reader.countItem(); message.lostAgoMs.push(reader.double());
+
+              continue;
+            }
+
+            if (tag === 42) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                reader.countItem(); message.lostAgoMs.push(reader.double());
+              }
+
+              continue;
+            }
+
+            break;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.beganEarlier = reader.bool();
             continue;
           }
         }
