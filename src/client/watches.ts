@@ -53,6 +53,7 @@ export class Watches {
       clock,
       random,
       lastCluster,
+      reportsLags: true,
       dial: (handler) => {
         target = targets.current;
         return dialer.dial('', handler);
@@ -71,6 +72,7 @@ export class Watches {
       { open: (_, reader) => this.#begin(start, reader, options, settle) },
       start,
       options,
+      this.#options.clock,
     );
     if (start.revision === 0) this.#options.operations?.holdUntil(begun.then(() => undefined));
     const next = changes.next.bind(changes);
@@ -111,8 +113,9 @@ export class Watches {
       reader.tell(changes, revision);
     };
     const open = (): void => {
-      if (!isOver)
-        watch = this.#watches.open(start, { isFull: () => reader.isFull(), tell, refuse }, login);
+      const isFull: WatchReader['isFull'] = (changes) => reader.isFull(changes);
+      const unreadMs = (): number => reader.unreadMs?.() ?? 0;
+      if (!isOver) watch = this.#watches.open(start, { isFull, unreadMs, tell, refuse }, login);
     };
     const opened = login?.ready(() => !isOver)?.then(open, refuse) ?? Promise.resolve(open());
     return {

@@ -24,8 +24,8 @@ const ofRouting: MetricTable<ProxyHandle['state']> = {
 const ofWatches: MetricTable<ProxyWatches['watches']> = {
   watches: ['Watches of clients.', (w) => w.count, 'sum'],
   watches_behind: [
-    'Watches that hear nothing now: their clients read slowly, or no node serves them.',
-    (w) => w.paused,
+    'Watches whose clients read slowly, or that no node serves.',
+    (w) => w.behind,
     'sum',
   ],
   watch_events_total: ['Events sent to watches; each counts once for each watch.', (w) => w.events],

@@ -1,6 +1,7 @@
 import type { Clock } from '../base/clock.js';
 import { badRequest, type KeychainError } from '../base/errors.js';
-import type { WatchRequest, WatchResponse, WatchStart } from '../gen/keychaindb/v1/kv.js';
+import type { WatchLag, WatchRequest, WatchResponse, WatchStart } from '../gen/keychaindb/v1/kv.js';
+import { lagReportMs } from '../rpc/retry/lag-reports.js';
 import type { ClientWatches, OpenWatch } from '../rpc/retry/watches.js';
 import type { Acceptor, Channel, ChannelHandler } from '../rpc/streams/channel.js';
 import { noChanges } from '../rpc/streams/watch-parts.js';
@@ -23,6 +24,9 @@ class WatchStream implements ChannelHandler<WatchRequest> {
   readonly #sender: WatchSender;
   readonly #gathered: GatheredChanges;
   readonly #open = new Map<number, OpenWatch>();
+  /** The newest report of each watch that has one, and when it came. */
+  readonly #lags = new Map<number, WatchLag & { readonly at: number }>();
+  readonly #clock: Clock;
   /** Watches may have paused since everything was sent. */
   #wasFull = false;
 
@@ -34,18 +38,22 @@ class WatchStream implements ChannelHandler<WatchRequest> {
   ) {
     this.#watches = watches;
     this.#caller = channel;
+    this.#clock = clock;
     const onDrain = (): void => {
       if (!this.#wasFull) return;
       this.#wasFull = false;
-      for (const watch of this.#open.values()) watch.resume();
+      for (const [id, watch] of this.#open) if (!this.#lags.get(id)?.paused) watch.resume();
     };
     this.#sender = new WatchSender(channel, watches.memory, onDrain, clusterId);
     this.#gathered = new GatheredChanges(clock, (id, part) => this.#sender.tell(id, part));
   }
 
-  message({ start, cancel, progress }: WatchRequest): void {
-    for (const id of cancel) this.#end(id);
+  message({ start, cancel, progress, lags }: WatchRequest): void {
+    const paused = new Set(lags?.watches.flatMap((lag) => (lag.paused ? lag.id : [])));
+    for (const id of cancel) if (!paused.has(id)) this.#end(id);
     for (const each of start) this.#start(each);
+    for (const lag of lags?.watches ?? [])
+      if (this.#open.has(lag.id)) this.#lags.set(lag.id, { ...lag, at: this.#clock.monotonic() });
     for (const id of progress) {
       const told = (revision: number): void => {
         this.#gathered.send(id);
@@ -77,15 +85,24 @@ class WatchStream implements ChannelHandler<WatchRequest> {
       clientAddress: this.#caller.clientAddress,
       isFull: () => {
         this.#wasFull ||= sender.isFull;
-        return sender.isFull;
+        return sender.isFull || this.#lags.get(id)?.paused === true;
       },
+      unreadMs: () => this.#unreadMs(id),
       tell: (changes, revision) => outlet.tell(id, { changes, revision }),
       refuse,
     });
     this.#open.set(id, watch);
   }
 
+  /** A reader that has caught up is no longer reported. */
+  #unreadMs(id: number): number {
+    const lag = this.#lags.get(id);
+    if (lag === undefined || !Number.isFinite(lag.behindMs)) return 0;
+    return this.#clock.monotonic() - lag.at > 3 * lagReportMs ? 0 : lag.behindMs;
+  }
+
   #end(id: number): void {
+    this.#lags.delete(id);
     this.#gathered.drop(id);
     this.#open.get(id)?.close();
     this.#open.delete(id);

@@ -82,7 +82,7 @@ export class ProxyWatches implements ClientWatches {
   }
 
   /** For /metrics; nobody outside the room changes it. */
-  get watches(): Readonly<Pick<ResumingWatches, 'count' | 'paused' | 'events'>> {
+  get watches(): Readonly<Pick<ResumingWatches, 'count' | 'behind' | 'events'>> {
     return this.#watches;
   }
 

@@ -210,3 +210,41 @@ t.test('a watch yields none of its unread changes after its signal', async (t) =
   ending.abort();
   t.ok((await watch.next()).done);
 });
+
+t.test('the proxy hears of a slow reader until that has caught up', async (t) => {
+  const { clock, streams, watches, tell } = startClient(t);
+  /** The reports of the next second. The proxy shows that it lives. */
+  const reports = async () => {
+    await tell(0, [], 0);
+    const sent = streams[0]?.sent.splice(0) ?? [];
+    await clock.pass(1_000);
+    return sent.flatMap(({ cancel, lags }) => [...cancel, ...(lags?.watches ?? [])]);
+  };
+  const watch = watches.open({ key: 'a', revision: 5 });
+  await settled();
+  await tell(1, [5, 6], 6);
+  await watch.next();
+  t.same(await reports(), []);
+  t.same(await reports(), [{ id: 1, behindMs: 1_000, paused: false }], 'also of a few bytes');
+  await tell(1, [7], 7, unreadBytesMax + 1);
+  await tell(1, [8], 8);
+  t.match((await reports()).at(-1), { id: 1, behindMs: 2_000, paused: true });
+  await reports();
+  for (const _ of [6, 7]) await watch.next();
+  t.same(
+    (await reports()).slice(-2),
+    [1, { id: 2, behindMs: 2_000, paused: false }],
+    'and under its next id',
+  );
+  await tell(2, [8], 8);
+  streams[0]?.handler.message({
+    ids: [2],
+    changes: [],
+    revision: 8,
+    error: undefined,
+    progress: true,
+  });
+  await watch.next();
+  await reports();
+  t.same(await reports(), []);
+});

@@ -45,8 +45,16 @@ function startProxy(t: { teardown(work: () => void): void }, near = '') {
     clock,
     view$,
     nodes,
+    watches,
     client: {
       channel,
+      report: (id: number, behindMs: number, paused: boolean) =>
+        client.message({
+          start: [],
+          cancel: paused ? [id] : [],
+          progress: [],
+          lags: { watches: [{ id, behindMs, paused }] },
+        }),
       start: (id: number, revision: number, gather = false) => {
         const start = { ...WatchStart.decode(noBytes), id, revision, gather };
         client.message({ start: [start], cancel: [], progress: [] });
@@ -373,4 +381,17 @@ t.test('R29: the token of a paused watch is used until the watch goes on', async
   await settled();
   await clock.pass(2_500);
   t.equal(used.length, 2, 'the node uses it from now on');
+});
+
+t.test('a watch that its client has paused stays listed, and gets nothing', async (t) => {
+  const { view$, nodes, client, watches } = startProxy(t);
+  view$.next(view(1, 'a'));
+  client.start(7, 4);
+  client.report(7, 5_000, true);
+  await tell(nodes.to('a:1'), [1], [4], 4);
+  t.same(client.told(7), []);
+  t.match([...watches.list()], [{ isPaused: true, stalledMs: 5_000 }]);
+  t.equal(watches.watches.behind, 1);
+  client.cancel(7);
+  t.same([...watches.list()], []);
 });

@@ -18,6 +18,8 @@ export interface WatchedRow {
   readonly watches: number;
   /** Their readers are slow, or no node serves them. */
   readonly paused: number;
+  /** Those that want deletions alone, as `untilAbsent` and the waiters for a lock do. */
+  readonly forDeletions: number;
   /** The first few: those that have been stalled for longest, then those with the most watches. */
   readonly clients: readonly WatchingClient[];
 }
@@ -27,14 +29,12 @@ export interface WatchingClient {
   readonly address: string;
   readonly user: string;
   readonly watches: number;
-  /** For how long changes have waited until this client reads what it was sent; 0: it keeps up. */
+  /** For how long this client has not caught up; 0: it keeps up. */
   readonly stalledMs: number;
 }
 
 const rowsMax = 1_000;
 const clientsMax = 10;
-/** A client that reads at full speed also pauses its watch during a burst, but for a shorter time. */
-const stalledMsMin = 2_000;
 
 /** The watches by their keys: those with a stalled client first, then the paused ones, then the most watched. */
 export function watchList(watches: Iterable<ListedWatch>): WatchList {
@@ -53,6 +53,7 @@ export function watchList(watches: Iterable<ListedWatch>): WatchList {
     ...boundsOf(JSON.parse(keys)),
     watches: all.length,
     paused,
+    forDeletions: all.filter(({ start }) => start.noPuts).length,
     clients: clientsOf(all),
   }));
   return { watched, more: sorted.length - watched.length };
@@ -82,6 +83,5 @@ function clientsOf(watches: readonly ListedWatch[]): readonly WatchingClient[] {
 }
 
 function longestStall(watches: readonly ListedWatch[]): number {
-  const longest = watches.reduce((most, { fullMs }) => Math.max(most, fullMs), 0);
-  return longest < stalledMsMin ? 0 : Math.round(longest);
+  return watches.reduce((most, { stalledMs }) => Math.max(most, stalledMs), 0);
 }

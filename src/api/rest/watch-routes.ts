@@ -48,6 +48,7 @@ export const watchRoutes: readonly ApiRoute[] = [
           to: text,
           watches: number,
           paused: number,
+          forDeletions: number,
           clients: listOf(
             answer({ address: text, user: text, watches: number, stalledMs: number }),
           ),

@@ -111,6 +111,7 @@ export class Logins {
     const audited: WatchReader = {
       clientAddress: reader.clientAddress,
       isFull: (changes) => reader.isFull(changes),
+      unreadMs: () => reader.unreadMs?.() ?? 0,
       tell: (changes, revision) => {
         meter?.told(start, changes);
         reader.tell(changes, revision);

@@ -9,11 +9,12 @@ import { fromOperationError } from '../streams/operation-error.js';
 import type { WatchMemory } from '../streams/send-window.js';
 import { type WatchPart, WholeRevisions } from '../streams/watch-parts.js';
 import { Backoff } from './backoff.js';
+import { LagReports } from './lag-reports.js';
 
 /*
  * Watches that outlive the process that serves them, for a proxy toward nodes and for our client toward proxies. All that is kept for a
  * watch is the first revision that its reader lacks (R24). So a lost stream, a slow reader and a refused token have the same remedy: the
- * watch leaves the stream, and begins again at that revision under a new id. Late messages for the old id are ignored.
+ * watch is cancelled, and begins again at that revision under a new id. Late messages for the old id are ignored.
  *
  * Revisions count only within a cluster, and another one may have taken over the addresses. So a watch is tied to the cluster of its
  * revisions, and ends at a proxy that names another one. A proxy never changes its cluster, so nodes name none.
@@ -28,6 +29,8 @@ export interface WatchReader {
    * @param changes those that it would get now; absent: the watch is about to begin again
    */
   isFull(changes?: WatchResponse['changes']): boolean;
+  /** The age of the oldest change that it was told, and has not handled; 0: there is none. Absent: unknown. */
+  unreadMs?(): number;
   /** Every change through this revision; only whole revisions come. */
   tell(changes: WatchResponse['changes'], revision: number): void;
   /** The watch is over. */
@@ -70,8 +73,8 @@ export interface ListedWatch {
   readonly start: WatchStart;
   /** Its reader is slow, or no process serves it. */
   readonly isPaused: boolean;
-  /** For how long it has been paused because of its reader. */
-  readonly fullMs: number;
+  /** For how long its reader has not caught up; 0: it keeps up. */
+  readonly stalledMs: number;
   readonly clientAddress: string | undefined;
 }
 
@@ -89,6 +92,8 @@ export interface ResumingWatchesOptions {
   dial(handler: ChannelHandler<WatchResponse>): Channel<WatchRequest> | undefined;
   /** The stream was lost: the next one goes to another process. */
   lost(): void;
+  /** The other end is a proxy, which is told of slow readers. */
+  readonly reportsLags?: boolean;
   /** Uses a token, so that it stays valid (R29): no node knows of a paused watch. */
   readonly useToken?: ((token: string) => void) | undefined;
 }
@@ -109,8 +114,8 @@ interface Watch {
   clusterId: Uint8Array | undefined;
   /** The id on the present stream; 0: the watch isn't there. */
   id: number;
-  /** Monotonic milliseconds since which it is paused because of its reader. */
-  fullSince: number | undefined;
+  /** Monotonic milliseconds at which its reader was first full, until the watch has caught up. */
+  behindSince: number | undefined;
   /** A process has accepted the watch. */
   isAccepted: boolean;
   parts: WholeRevisions;
@@ -125,6 +130,8 @@ type Told = (revision: number) => void;
 const askedMax = 256;
 /** Bytes of one watch, and of the watches after which a message ends. */
 const askedBytesMax = 1 << 20;
+/** A client that reads at full speed also falls behind during a burst, but for a shorter time. */
+const stalledMsMin = 2_000;
 /** Milliseconds between two uses of the tokens of paused watches. */
 const useTokensMs = 1_000;
 /** If so many tokens in a row are refused within this time, another one would not help. */
@@ -177,6 +184,7 @@ export class ResumingWatches implements Watching {
   /** The stream that `#ask` waits for. */
   #busy: Channel<WatchRequest> | undefined;
   readonly #backoff = new Backoff();
+  readonly #lags: LagReports<Watch> | undefined;
   #cancelTimer: Cancel | undefined;
   #cancelTokenUse: Cancel | undefined;
   /** Set when this end is closed: why later watches are refused. */
@@ -186,23 +194,38 @@ export class ResumingWatches implements Watching {
 
   constructor(options: ResumingWatchesOptions) {
     this.#options = options;
+    if (options.reportsLags)
+      this.#lags = new LagReports({
+        clock: options.clock,
+        watches: this.#watches,
+        behindMsOf: (watch) => this.#behindMsOf(watch),
+        send: () => this.#ask(),
+      });
   }
 
   get count(): number {
     return this.#watches.size;
   }
 
-  /** Watches that hear nothing now: their readers are slow, or no process serves them. */
-  get paused(): number {
-    return this.#watches.size - this.#byId.size;
+  /** Watches whose readers are slow, or that no process serves. */
+  get behind(): number {
+    let count = 0;
+    for (const { isPaused, stalledMs } of this.list()) count += Number(isPaused || stalledMs > 0);
+    return count;
   }
 
   *list(): Iterable<ListedWatch> {
-    const now = this.#options.clock.monotonic();
-    for (const { start, id, reader, fullSince = now } of this.#watches) {
-      const { clientAddress } = reader;
-      yield { start, isPaused: id === 0, fullMs: now - fullSince, clientAddress };
+    for (const watch of this.#watches) {
+      const { start, id, reader } = watch;
+      const behindMs = this.#behindMsOf(watch);
+      const stalledMs = behindMs < stalledMsMin ? 0 : Math.round(behindMs);
+      yield { start, isPaused: id === 0, stalledMs, clientAddress: reader.clientAddress };
     }
+  }
+
+  #behindMsOf({ behindSince, reader }: Watch): number {
+    const pausedMs = behindSince === undefined ? 0 : this.#options.clock.monotonic() - behindSince;
+    return Math.max(pausedMs, reader.unreadMs?.() ?? 0);
   }
 
   open(start: WatchStart, reader: WatchReader, login?: WatchLogin): OpenWatch {
@@ -217,7 +240,7 @@ export class ResumingWatches implements Watching {
       next: start.revision,
       clusterId: start.revision === 0 ? undefined : this.#options.lastCluster?.id,
       id: 0,
-      fullSince: undefined,
+      behindSince: undefined,
       parts: new WholeRevisions(),
       asked: [],
       toAsk: [],
@@ -232,7 +255,6 @@ export class ResumingWatches implements Watching {
     return {
       resume: () => {
         if (!this.#watches.has(watch) || watch.id !== 0) return;
-        watch.fullSince = undefined;
         if (this.#resumed.size === 0) queueMicrotask(() => this.#beginResumed());
         this.#resumed.add(watch);
       },
@@ -262,10 +284,9 @@ export class ResumingWatches implements Watching {
     });
     this.#channel = channel;
     if (channel === undefined) return;
-    const now = this.#options.clock.monotonic();
-    for (const watch of this.#watches)
-      watch.fullSince = watch.reader.isFull() ? (watch.fullSince ?? now) : undefined;
-    this.#begin([...this.#watches].filter(({ fullSince }) => fullSince === undefined));
+    // A proxy lists a watch only after its start.
+    const isWanted = ({ reader }: Watch): boolean => this.#lags !== undefined || !reader.isFull();
+    this.#begin([...this.#watches].filter(isWanted));
   }
 
   /** The present process serves no longer: another one goes on. */
@@ -297,7 +318,10 @@ export class ResumingWatches implements Watching {
       this.connect();
       return;
     }
-    for (const watch of watches) if (!watch.isRenewing) this.#starts.add(watch);
+    for (const watch of watches) {
+      this.#cancelPaused(watch);
+      if (!watch.isRenewing) this.#starts.add(watch);
+    }
     this.#ask();
   }
 
@@ -305,7 +329,7 @@ export class ResumingWatches implements Watching {
   #ask(): void {
     const channel = this.#channel;
     const isAsking = (): boolean =>
-      this.#starts.size + this.#cancels.length + this.#progress.size > 0;
+      this.#starts.size + this.#cancels.length + this.#progress.size + (this.#lags?.due ?? 0) > 0;
     while (channel?.isClosed === false && isAsking()) {
       if (channel.queued > 0) {
         this.#askLater(channel);
@@ -314,7 +338,9 @@ export class ResumingWatches implements Watching {
       const cancel = this.#cancels.splice(0, askedMax);
       // If the message is lost, everything is asked for again on the next stream.
       const start = this.#nextStarts();
-      if (!channel.send({ start, cancel, progress: this.#nextProgress() }))
+      const lags = this.#lags?.next(askedMax);
+      for (const { id, paused } of lags?.watches ?? []) if (paused) cancel.push(id);
+      if (!channel.send({ start, cancel, progress: this.#nextProgress(), ...(lags && { lags }) }))
         channel.close('it takes no message');
     }
   }
@@ -346,6 +372,7 @@ export class ResumingWatches implements Watching {
       const resumed = watch.isAccepted || undefined;
       starts.push({ ...watch.start, id: watch.id, revision: watch.next, token, resumed });
       if (watch.toAsk.length > 0) this.#progress.add(watch);
+      this.#lags?.started(watch);
     }
     return starts;
   }
@@ -377,10 +404,31 @@ export class ResumingWatches implements Watching {
   /** The other process sends nothing more for this watch. */
   #leave(watch: Watch): void {
     this.#starts.delete(watch);
-    if (!this.#byId.delete(watch.id)) return;
-    this.#cancels.push(watch.id);
+    this.#cancelPaused(watch);
+    if (this.#byId.delete(watch.id)) {
+      this.#cancels.push(watch.id);
+      this.#take(watch);
+    }
+    this.#ask();
+  }
+
+  /** The reader is full. An answer about progress shows when the watch has caught up again. */
+  #pause(watch: Watch): void {
+    if (watch.behindSince === undefined) watch.toAsk.push(() => (watch.behindSince = undefined));
+    watch.behindSince ??= this.#options.clock.monotonic();
+    if (this.#lags === undefined) {
+      this.#leave(watch);
+      return;
+    }
+    this.#lags.paused(watch);
+    this.#byId.delete(watch.id);
     this.#take(watch);
     this.#ask();
+  }
+
+  #cancelPaused(watch: Watch): void {
+    const id = this.#lags?.takePaused(watch);
+    if (id !== undefined) this.#cancels.push(id);
   }
 
   #heard({ ids, error, clusterId, ...part }: WatchResponse): void {
@@ -441,8 +489,7 @@ export class ResumingWatches implements Watching {
       // The watch lacks nothing before these changes, so a compaction up to there does not end it.
       // A reader may wait for a message without changes, though: it comes again if the watch stays where it was.
       watch.next = part.changes[0]?.revision ?? (watch.next || next);
-      watch.fullSince = this.#options.clock.monotonic();
-      this.#leave(watch);
+      this.#pause(watch);
       if (watch.token !== undefined) this.#useTokensSoon();
       return;
     }
@@ -484,6 +531,7 @@ export class ResumingWatches implements Watching {
     this.#byId.clear();
     this.#starts.clear();
     this.#cancels = [];
+    this.#lags?.clear();
   }
 
   #lost(channel: Channel<WatchRequest> | undefined): void {

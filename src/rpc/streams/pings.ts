@@ -46,7 +46,8 @@ const session: Pings<SessionRequest, SessionResponse> = {
 const watch: Pings<WatchRequest, WatchResponse> = {
   up: {
     message: WatchRequest.decode(noBytes),
-    isEmpty: ({ start, cancel, progress }) => start.length + cancel.length + progress.length === 0,
+    isEmpty: ({ start, cancel, progress, lags }) =>
+      start.length + cancel.length + progress.length === 0 && lags === undefined,
   },
   down: { message: WatchResponse.decode(noBytes), isEmpty: ({ ids }) => ids.length === 0 },
 };

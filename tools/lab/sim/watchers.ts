@@ -7,6 +7,7 @@ import {
   type WatchRequest,
   type WatchResponse,
 } from '../../../src/gen/keychaindb/v1/kv.js';
+import { lagReportMs } from '../../../src/rpc/retry/lag-reports.js';
 import {
   type OpenWatch,
   ResumingWatches,
@@ -139,6 +140,7 @@ export function lastingWatches(
   );
   return new ResumingWatches({
     ...{ clock, random },
+    reportsLags: true,
     dial: (handler) => dialer.dial(clientAddressOf(proxies[index]?.id ?? ''), handler),
     lost: () => {
       index = (index + 1) % proxies.length;
@@ -195,6 +197,10 @@ class SimWatch implements WatchReader {
 
   isFull(): boolean {
     return this.#isSlow;
+  }
+
+  unreadMs(): number {
+    return this.#isSlow ? lagReportMs : 0;
   }
 
   tell(changes: readonly KeyChange[], revision: number): void {

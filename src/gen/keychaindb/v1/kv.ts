@@ -459,6 +459,20 @@ export interface WatchRequest {
    * begins in the future answers then.
    */
   readonly progress: readonly number[];
+  /** For a proxy, which lists slow readers. A client that buffers changes repeats this every second while a reader is behind. */
+  readonly lags?: WatchLags | undefined;
+}
+
+export interface WatchLags {
+  readonly watches: readonly WatchLag[];
+}
+
+export interface WatchLag {
+  readonly id: number;
+  /** For how long the reader has not caught up. */
+  readonly behindMs: number;
+  /** Although this message cancels the watch, the proxy lists it until a later message does. The client will start it again. */
+  readonly paused: boolean;
 }
 
 export interface WatchStart {
@@ -4063,7 +4077,7 @@ export const TxnObject: MessageFns<TxnObject> = {
 };
 
 function createBaseWatchRequest(): WatchRequest {
-  return { start: [], cancel: [], progress: [] };
+  return { start: [], cancel: [], progress: [], lags: undefined };
 }
 
 export const WatchRequest: MessageFns<WatchRequest> = {
@@ -4084,6 +4098,9 @@ export const WatchRequest: MessageFns<WatchRequest> = {
         writer.uint64(0, v);
       }
       writer.join();
+    }
+    if (message.lags !== undefined) {
+      WatchLags.encode(message.lags, writer.fork(34)).join();
     }
     return writer;
   },
@@ -4144,6 +4161,128 @@ export const WatchRequest: MessageFns<WatchRequest> = {
             }
 
             break;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.lags = WatchLags.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseWatchLags(): WatchLags {
+  return { watches: [] };
+}
+
+export const WatchLags: MessageFns<WatchLags> = {
+  encode(message: WatchLags, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.watches) {
+      WatchLag.encode(v!, writer.fork(10)).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): WatchLags {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseWatchLags() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            reader.countItem(); message.watches.push(WatchLag.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseWatchLag(): WatchLag {
+  return { id: 0, behindMs: 0, paused: false };
+}
+
+export const WatchLag: MessageFns<WatchLag> = {
+  encode(message: WatchLag, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== 0) {
+      writer.uint64(8, message.id);
+    }
+    if (message.behindMs !== 0) {
+      writer.double(17, message.behindMs);
+    }
+    if (message.paused !== false) {
+      writer.bool(24, message.paused);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): WatchLag {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseWatchLag() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.id = reader.uint64Number();
+            continue;
+          }
+          case 2: {
+            if (tag !== 17) {
+              break;
+            }
+
+            message.behindMs = reader.double();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.paused = reader.bool();
+            continue;
           }
         }
         if ((tag & 7) === 4 || tag === 0) {
