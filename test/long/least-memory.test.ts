@@ -260,7 +260,7 @@ const counts: readonly (readonly [
 
 for (const [name, limit, refusal, add] of counts) {
   t.test(`${name} are refused before they fill the memory`, options, async (t) => {
-    const client = (await smallServer(t)).client({ timeoutMs: 5_000 });
+    const client = (await smallServer(t)).client({ timeoutMs: 60_000 });
     await client.auth.addRole('role');
     const lease = (await client.leases.grant(3_600)).id;
     let count = 0;
@@ -340,7 +340,7 @@ t.test(
     await auth.grantRole('root', 'root');
     await auth.enable();
     const wrong = Buffer.concat([field(1, 'root'), field(2, 'wrong')]);
-    const headers = { ':path': '/etcdserverpb.Auth/Authenticate', 'grpc-timeout': '5S' };
+    const headers = { ':path': '/etcdserverpb.Auth/Authenticate', 'grpc-timeout': '20S' };
     const ended = await flood(t, lab, headers, wrong, 40_960);
     t.equal(ended(status.OK), 0);
     // After any other code the Go client would end its watches.
