@@ -118,7 +118,11 @@ export class ClientMeter {
   }
 
   /** For the span of a request. They name what `top` shows, so that its rows lead to traces. */
-  attributes(call: Call, { operation: asked, token }: Operation, answer: Answered): Attributes {
+  attributes(
+    call: Call,
+    { operation: asked, token }: Partial<Operation>,
+    answer: Answered,
+  ): Attributes {
     const { address, user, certificate } = this.#clientOf(call, token, reasonOf(answer));
     const extent = extentOf(asked);
     const prefix = extent === undefined ? '' : prefixOf(firstKeyOf(extent));

@@ -33,6 +33,7 @@ import {
 } from '../model/operations/lookup.js';
 import { isReadOnly } from '../model/operations/txn.js';
 import { isShort } from '../model/view.js';
+import type { Call } from '../rpc/call.js';
 import { callerWaits, senderAt } from '../rpc/call.js';
 import type { Edge, NearResult } from '../rpc/operations.js';
 import type { Dialer } from '../rpc/streams/channel.js';
@@ -103,6 +104,8 @@ export interface ProxyHandle {
   execute(operation: Operation, edge?: Edge): Promise<OperationResult>;
   /** The result of a clean read of one key, from the node in this process. Undefined: nothing has happened, and `execute` must run it. */
   executeNow(operation: Operation, edge?: Edge): OperationResult | undefined;
+  /** Leaves a span of a request that was refused before it became an operation. */
+  unread(call: Call, error: Error): void;
   readonly queue: Pick<FairQueue, 'bytes' | 'limit'>;
   /** For /metrics; nobody outside the room changes it. */
   readonly state: ProxyState;
@@ -274,6 +277,10 @@ class RunningProxy implements ProxyHandle {
     };
     if (typeof edge === 'string') return read(this.#clock.monotonic());
     return this.queue.executeNow(edge.connection.account, read);
+  }
+
+  unread(call: Call, error: Error): void {
+    this.#tracing?.unread(call, error, this.#clock.monotonic());
   }
 
   /** An operation has its turn. A read that has waited for it may be clean by now. */

@@ -1,5 +1,5 @@
 import { merge, type Observable, Subject, switchMap, take, tap } from 'rxjs';
-import { reasonStatus } from '../base/errors.js';
+import { KeychainError, reasonStatus } from '../base/errors.js';
 import { LineLimit } from '../base/line-limit.js';
 import type { Random } from '../base/random.js';
 import type { View } from '../gen/keychaindb/v1/coordinator.js';
@@ -8,7 +8,7 @@ import type { RequestId } from '../gen/keychaindb/v1/log.js';
 import type { Events } from '../log/loop/loop.js';
 import { isRead, keysOf, revisionIn, verbOf } from '../model/operations/lookup.js';
 import { madeRevision } from '../model/operations/made-revision.js';
-import type { Connection } from '../rpc/call.js';
+import type { Call, Connection } from '../rpc/call.js';
 import type { Edge } from '../rpc/operations.js';
 import { contextOf, isSampled, parentIdOf, traceIdOf } from '../rpc/streams/trace-context.js';
 import type { RequestMeter } from '../telemetry/request-meter.js';
@@ -104,7 +104,7 @@ export class ProxyTracing {
   readonly #sampled = new Subject<void>();
   /** For failed or slow writes. Keeping one costs a call to every member: more would keep an overloaded cluster slow. */
   readonly #notes = new LineLimit();
-  readonly #failedReads = new LineLimit();
+  readonly #unserved = new LineLimit();
   /** The newest changes of the chain, and when they arrived. */
   #changes: readonly { readonly view: View; readonly at: number }[] = [];
 
@@ -189,13 +189,14 @@ export class ProxyTracing {
     this.#telemetry.answered(verb, reason, milliseconds, operation.trace);
     this.#telemetry.audit?.answered(operation, reason, caller.client);
     if (typeof edge !== 'string') clients?.answered(edge, operation, result, milliseconds, now);
-    const isFailed = reason !== '' && reasonStatus(reason) !== 'INVALID_ARGUMENT';
-    const isNoted =
-      !isRead(operation.operation) &&
-      (isFailed || milliseconds >= slowMs) &&
-      this.#notes.allows(now);
+    const isInvalid = reasonStatus(reason) === 'INVALID_ARGUMENT';
+    const isWrite = !isRead(operation.operation);
+    const isFailed = reason !== '' && !isInvalid;
+    const isNoted = isWrite && (isFailed || milliseconds >= slowMs) && this.#notes.allows(now);
+    // No node has a part in these, so the span of the proxy says everything.
+    const isUnserved = isWrite ? isInvalid && !isNoted : isUnservedRead(verb, reason);
     if (isSampled(operation.trace)) sink.record(this.#span(caller, result, now, operation.trace));
-    else if (isUnservedRead(verb, reason) && this.#failedReads.allows(now)) {
+    else if (isUnserved && this.#unserved.allows(now)) {
       const traceId = traceIdOf(caller.parent) || this.#ids.traceId();
       sink.record(this.#span(caller, result, now, contextOf(traceId, this.#ids.spanId(), true)));
     }
@@ -205,6 +206,28 @@ export class ProxyTracing {
     const write = { verb, milliseconds, reason, ...(request && { request }) };
     if (isSampled(operation.trace)) this.#note({ traceId: traceIdOf(operation.trace), ...write });
     else void this.#keep(caller, result, now, write);
+  }
+
+  /** Its verb and its keys are unknown. */
+  unread(call: Call, error: Error, now: number): void {
+    if (!this.#unserved.allows(now)) return;
+    const { own, sink, micros, clients } = this.#telemetry;
+    sink.record(
+      spanOf(own, {
+        traceId: traceIdOf(call.trace) || this.#ids.traceId(),
+        spanId: this.#ids.spanId(),
+        parentId: parentIdOf(call.trace),
+        name: 'keychaindb.v1.KV/Unread',
+        kind: SpanKind.SERVER,
+        startUs: micros(now),
+        endUs: micros(now),
+        attributes: {
+          'keychaindb.edge': interfaceOf(call),
+          ...clients?.attributes(call, {}, undefined),
+        },
+        error: error instanceof KeychainError ? `${error.reason}: ${error.message}` : error.message,
+      }),
+    );
   }
 
   /** Keeps the trace of a failed or slow write that wasn't sampled: an operator will ask about it. */

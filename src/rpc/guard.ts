@@ -43,6 +43,8 @@ export interface GuardOptions {
   readonly cluster?: (() => Uint8Array) | undefined;
   /** Set at an address for clients. There the name in a certificate also stands for a login. */
   readonly operators?: OperatorCheck | undefined;
+  /** Told of a request that reaches no method, because it is too large or can't be decoded. */
+  readonly unread?: ((call: Call, error: Error) => void) | undefined;
 }
 
 /**

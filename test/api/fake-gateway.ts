@@ -178,6 +178,7 @@ function resultOf(operation: Operation, { node, succeeded }: Backend): Operation
 function proxyOf(fake: Backend): ProxyHandle {
   return {
     executeNow: () => undefined,
+    unread: () => undefined,
     queue: { bytes: 0, limit: 0 },
     execute(operation) {
       const error = validateOperation(operation, limits) ?? fake.refusal;

@@ -185,8 +185,10 @@ class Requests implements Arrival, StreamOwner {
       else if (reader.bytes === part) message = copyOf(message);
       return definition.requestDeserialize(decompressed(message, encoding, this.#bytesMax));
     } catch (thrown) {
-      if (thrown instanceof StatusError || thrown instanceof KeychainError) call.refuse(thrown);
-      else call.refuse(undecodable(thrown));
+      const isKnown = thrown instanceof StatusError || thrown instanceof KeychainError;
+      const error = isKnown ? thrown : undecodable(thrown);
+      this.#guard.options.unread?.(call, error);
+      call.refuse(error);
       return undefined;
     }
   }

@@ -53,8 +53,11 @@ function readBody(
   let whole: Buffer | undefined;
   /** With those that were dropped. */
   let bytes = 0;
-  const excess = (): KeychainError =>
-    tooLarge(bytes) ?? new KeychainError('BAD_REQUEST', 'the body is too large');
+  const excess = (): KeychainError => {
+    const error = tooLarge(bytes) ?? new KeychainError('BAD_REQUEST', 'the body is too large');
+    guard.options.unread?.(call, error);
+    return error;
+  };
   return new Promise((resolve, reject) => {
     /** Stops reading: the answer closes the connection. */
     const refuse = (error: KeychainError): void => {

@@ -3,7 +3,8 @@ import type { Route } from './route.js';
 import type { PageRules } from './web-pages.js';
 
 /** What a process offers at one address. */
-export interface Endpoint extends Pick<GuardOptions, 'methods' | 'cluster' | 'operators'> {
+export interface Endpoint
+  extends Pick<GuardOptions, 'methods' | 'cluster' | 'operators' | 'unread'> {
   /** host:port; port 0: any free one. */
   readonly address: string;
   /** The flag that the address came from. */

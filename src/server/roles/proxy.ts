@@ -264,6 +264,7 @@ export class ProxyRole {
       methods: [...methods, ...reflectionMethods(methods)],
       cluster: this.clusterId,
       operators: new Operators({ proxy, cluster, audit, isOpen: () => isOpen(this.#host) }),
+      unread: (call, error) => proxy.unread(call, error),
       http: { routes, pages, keyBytesMax: limits.keyBytesMax, audit },
     });
     this.#serving$.subscribe(listener.serving);
