@@ -6,6 +6,7 @@ import { AuthState, Role, User } from '../gen/keychaindb/v1/auth.js';
 import type { NearLimit, NearLimits } from '../gen/keychaindb/v1/coordinator.js';
 import { usersBytesMax } from '../model/auth/change.js';
 import { toState, type Users } from '../model/auth/users.js';
+import { nearShare } from '../model/operations/limits.js';
 import type { MeasuredScope } from './fullest-quota.js';
 import { formerKeys } from './ledger/leases.js';
 import type { Leases } from './ledger/ledger.js';
@@ -13,7 +14,6 @@ import { leasesMax } from './protocol/limits.js';
 
 /* The limits that a node is near to, and who uses them. Its heartbeats take them to `status`. */
 
-const nearShare = 0.8;
 /** Keys from which the heaviest prefix is estimated. */
 export const sampleMax = 1_000;
 /** Milliseconds for which a report is reused. */

@@ -64,7 +64,7 @@ t.test('during and after a failover, every page settles', inBrowser(), async (t)
     await page.reload();
     await see(`This trace is incomplete: ${head} did not answer`);
     const fields = { keys: 'prefix=app/&key=app/mode', writes: `trace=${revision}` };
-    t.match((await tour(t, scene, 'failover', fields)).get('chain'), `Server ${head} is down`);
+    t.match((await tour(t, scene, 'failover', fields)).get('chain'), `server ${head} is down`);
   });
 
   await t.test('a dead tail promises nothing about the archive', async (t) => {
@@ -83,7 +83,7 @@ t.test('a loss that leaves too few copies stops the writes', inBrowser(), async 
   await lab.serving(lab.ids);
   await client.setMinCopies(3);
   await lab.kill('s3');
-  await see('Writes have stopped. The chain needs 3 copies of the data, and has 2');
+  await see('Writes have stopped: the chain needs 3 copies of the data, and has 2');
   await page
     .locator('.news')
     .getByText('Writes stopped: the chain lost s3, and had too few copies')
@@ -96,6 +96,68 @@ t.test('a loss that leaves too few copies stops the writes', inBrowser(), async 
     .locator('.news')
     .getByText(/Writes went on .* had too few copies/)
     .waitFor();
+});
+
+t.test('coordinators that have missed a time do not guess', inBrowser(), async (t) => {
+  const lab = await planLab(t);
+  await lab.launch();
+  await lab.serving(lab.ids);
+  const { page, see } = await sceneAt(t, lab, 's1');
+  const writer = lab.client({ endpoints: [lab.named('s2').grpc], timeoutMs: 30_000 });
+  const restart = async (id: string): Promise<void> => {
+    await lab.kill(id, 'SIGTERM');
+    await lab.launch(id);
+  };
+  await see('Healthy');
+
+  await t.test('a stall is no pause, also after the others have restarted', async (t) => {
+    lab.signal('s1', 'SIGSTOP');
+    const stoppedAt = performance.now();
+    const hung = see('No answer').then(() => performance.now() - stoppedAt);
+    while (performance.now() - stoppedAt < 20_000) await writer.put('key', 'value');
+    t.ok((await hung) < 7_000, 'the page notices that its server hangs');
+    lab.signal('s1', 'SIGCONT');
+    for (const id of ['s2', 's3']) {
+      await lab.serving(lab.ids);
+      await restart(id);
+    }
+    await lab.serving(lab.ids);
+    await page.reload();
+    await page.locator('.news li').first().waitFor();
+    await page.getByRole('button', { name: /^Show \d+ older/ }).click();
+    t.notMatch(await page.locator('.news').innerText(), /pause of (at least )?\d\d\.\d s/);
+    t.equal(await page.locator('.veil').count(), 1);
+  });
+
+  await t.test('the lanes of dead servers are red, as far back as anybody knows', async (t) => {
+    for (const id of ['s2', 's3', 's1']) await lab.kill(id);
+    lab.start('s1');
+    await see('s1 finds no leader');
+    await t.rejects(lab.clientOf('s1').put('key', 'value', { timeoutMs: 8_000 }));
+    for (const id of ['s2', 's3']) lab.start(id);
+    await see('Healthy');
+    const pause = page.locator('.writes rect').filter({ hasText: /at least.*s2 and s3/ });
+    await pause.waitFor();
+    for (const id of ['s2', 's3'])
+      t.ok(
+        await page
+          .locator('.time-line .silent')
+          .filter({ hasText: `${id}: silent` })
+          .count(),
+        id,
+      );
+    await fits(t, page, 'after-outage');
+  });
+
+  await t.test('a server that is down has no uptime, and lists link to the others', async (t) => {
+    await page.getByRole('link', { name: 'Watches' }).click();
+    const link = page.locator('.watches').getByRole('link', { name: 's2' });
+    t.equal(await link.getAttribute('href'), `http://${lab.named('s2').http}/#/watches`);
+    await lab.kill('s3');
+    await page.getByRole('link', { name: 'Servers' }).click();
+    const row = page.getByRole('row', { name: /^s3 down/ });
+    await t.resolves(until('no uptime', async () => !/\t\d+ s\t/.test(await row.innerText())));
+  });
 });
 
 t.test('an archive that was emptied is not restorable', inBrowser(), async (t) => {

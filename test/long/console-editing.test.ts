@@ -66,8 +66,57 @@ async function showsConflict(
   t.equal(await page.getByRole('textbox', { name: 'Stored now' }).textContent(), 'theirs');
   t.match(await diff.textContent(), /theirs.*mine/);
   await fits(t, page, 'conflict');
-  await click('Keep theirs');
-  t.equal(await stored('shared'), 'theirs');
+  t.match(await answer(page, 'dismiss', () => click('Keep theirs')), 'not saved');
+  await client.put('shared', 'third');
+  await page.getByRole('textbox', { name: 'Stored now' }).getByText('third').waitFor();
+  await editorOf(page).fill('mine and third');
+  await click('Store mine');
+  await see('Saved as');
+  t.equal(await stored('shared'), 'mine and third');
+}
+
+async function findsOwnSave(t: Test, { page, client, open, click, see }: Scene): Promise<void> {
+  await client.put('unanswered', 'base');
+  await open('keys?key=unanswered');
+  await editorOf(page).fill('mine');
+  await page.route('**/v1/txn', (route) => route.fetch().then(() => route.abort()), { times: 1 });
+  await click('Save');
+  await see('Saved as');
+  t.notMatch(await page.locator('main').innerText(), /Another client|does not answer/);
+}
+
+async function followsSearch(t: Test, { page, client, open, click, see }: Scene): Promise<void> {
+  await client.put('sp/users/CORP\\ann', '');
+  await open('keys?prefix=sp/');
+  await page.getByRole('searchbox').fill('CORP\\ann');
+  await see('users/CORP');
+  await click('Delete prefix');
+  await click('Delete 1 key');
+  await t.resolves(see('No key contains'));
+}
+
+async function comparesWithDeletion(
+  t: Test,
+  { page, client, open, click, see }: Scene,
+): Promise<void> {
+  await client.put('gone', 'a value that is long enough');
+  await client.put('gone', '');
+  const { revision } = await client.delete('gone');
+  await open('keys?key=gone');
+  await click(`Diff of revision ${revision}`);
+  await see('The key was deleted');
+  await page.getByLabel('Local time').fill('2001-01-01T10:00:01');
+  await click('Go to time');
+  t.match(await page.locator('.when').getByRole('alert').innerText(), /begins at [\d-]+ [\d:]+\.$/);
+  await page.setViewportSize({ width: 390, height: 800 });
+  t.ok(((await page.locator('.version .preview').last().boundingBox())?.width ?? 0) > 100);
+  await fits(t, page, 'history');
+  await open('writes');
+  await page.getByLabel('Or an earlier write').fill('4,014');
+  await page.keyboard.press('Enter');
+  await page.waitForURL(/trace=4014$/);
+  await open(`writes?trace=${revision}`);
+  t.match(await page.locator('.facts').innerText(), /\d\d:\d\d:\d\d\s+Trace\s+[0-9a-f]{32}/);
 }
 
 async function keepsLayout(
@@ -190,6 +239,11 @@ t.test('keys and their editor', inBrowser(), async (t) => {
   const scene = await sceneAt(t, await startLab(t, { servers: 1 }), 'server-1');
   await t.test('ask before a draft is lost', (t) => asksBeforeLeaving(t, scene));
   await t.test("show the other client's value, and a diff", (t) => showsConflict(t, scene));
+  await t.test('know a save whose answer was lost', (t) => findsOwnSave(t, scene));
+  await t.test('find a backslash, and follow a deletion', (t) => followsSearch(t, scene));
+  await t.test('show a deletion, times and a trace as they are', (t) =>
+    comparesWithDeletion(t, scene),
+  );
   await t.test('leave the layout of JSON alone', (t) => keepsLayout(t, scene));
   await t.test('show runs of spaces', (t) => keepsSpaces(t, scene));
   await t.test('take a backslash as it is typed', (t) => takesBackslashes(t, scene));

@@ -1,12 +1,28 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import t from 'tap';
-import { barriersIn, fits, inBrowser, logIn, sceneAt, tour } from '../support/console-scene.js';
+import t, { type Test } from 'tap';
+import {
+  barriersIn,
+  fits,
+  inBrowser,
+  logIn,
+  type Scene,
+  sceneAt,
+  tour,
+} from '../support/console-scene.js';
 import { clientFor, enableUsers, planLab, startLab } from '../support/labs.js';
 
 /* Tokens and certificates in the console. */
 
 t.setTimeout(900_000);
+
+async function losesLogin(t: Test, { page, click, see }: Scene): Promise<void> {
+  await page.route('**/v1/login', (route) => route.abort('timedout'), { times: 1 });
+  for (const field of ['User', 'Password'])
+    await page.getByLabel(field, { exact: true }).fill('root');
+  await click('Log in');
+  await t.resolves(see('You are not logged in: try again'));
+}
 
 t.test('with users', inBrowser(), async (t) => {
   const lab = await planLab(t, { count: 1, flags: ['--auth-token-ttl=5s'] });
@@ -28,6 +44,8 @@ t.test('with users', inBrowser(), async (t) => {
     t.equal(await page.locator('form.login').count(), 1);
     t.same(await barriersIn(page), []);
   });
+
+  await t.test('a login without an answer says to try again', (t) => losesLogin(t, scene));
 
   await t.test('a logout revokes the token', async (t) => {
     await open('keys');

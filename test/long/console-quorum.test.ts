@@ -66,7 +66,7 @@ t.test('without a quorum', inBrowser(), async (t) => {
   await t.test('every page says what still works, and none waits for ever', async (t) => {
     const texts = await tour(t, scene, 'no-quorum', fields);
     for (const [view, text] of texts) t.match(text, /Writes have stopped.*Local reads work/s, view);
-    t.match(texts.get('chain'), /No quorum.*Start the servers that are down/s);
+    t.match(texts.get('chain'), /no quorum.*Start the servers that are down/s);
     t.match(texts.get('keys'), /Stale since.*own copy.*Mod revision/s);
     t.match(texts.get('changes'), /Stale since|a watch needs a quorum/);
     t.notMatch(texts.get('changes'), 'No change since');

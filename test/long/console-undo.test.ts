@@ -112,17 +112,56 @@ async function sparesLaterEdits(t: Test, scene: Users): Promise<void> {
 
 async function undoesAuthor(t: Test, scene: Users): Promise<void> {
   const { page, ann, bob, open, click, see } = scene;
+  await write(bob, 'of bob', 'jobs/0');
   await write(ann, 'of ann', 'jobs/a', 'jobs/b');
-  await write(bob, 'of bob', 'jobs/b', 'jobs/c');
+  const { revision } = await write(bob, 'damaged', 'jobs/0', 'jobs/b');
+  await write(bob, 'damaged', 'jobs/c');
   await open('changes?prefix=jobs/&by=bob');
+  await click(`Undo revision ${revision}`);
   await page.getByRole('link', { name: 'Undo the changes of this author' }).click();
-  await see('0 to create, 1 to change, 1 to delete');
-  await agrees(t, scene, '--prefix=jobs/', '--by=bob');
+  await see(`Take back what bob did to jobs/ after revision ${revision - 1}`);
+  await see('0 to create, 2 to change, 1 to delete');
+  await agrees(t, scene, '--prefix=jobs/', '--by=bob', `--to-revision=${revision - 1}`);
+  await click('Restore 3 keys');
+  await see('Restored 3 of 3 keys');
+  t.same(await valuesOf(scene, 'jobs/'), ['of bob', 'of ann', 'of ann']);
+  await open('undo?prefix=jobs/&by=nobody');
+  await see(/no change since revision \d+ is by nobody/);
+}
+
+async function namesKeysThatStay(t: Test, scene: Users): Promise<void> {
+  const { page, root, ann, bob, open, click, see } = scene;
+  const keys = [1, 2, 3, 4, 5].map((at) => `five/${at}`);
+  const { revision } = await write(root, 'good', ...keys);
+  await write(ann, 'edited', 'five/1');
+  await write(bob, 'damaged', ...keys.slice(1));
+  await open(`keys?prefix=five/&at=${revision}`);
+  await click('Restore these keys');
+  await see('4 keys that only others have changed are not restored');
+  await page.getByLabel('Everybody').check();
+  await click('Restore 5 keys');
+  await see('Restored 5 of 5 keys');
+  t.same(await valuesOf(scene, 'five/'), Array(5).fill('good'));
+}
+
+async function previewsAgain(t: Test, scene: Users): Promise<void> {
+  const { page, root, open, click, see } = scene;
+  const { revision } = await write(root, 'good', 'full/a', 'full/b');
+  await root.txn({ success: [{ deleteRange: { prefix: 'full/' } }] });
+  await root.quotas.set('full/', { maxKeys: 1 });
+  await open('undo');
+  await page.getByLabel('Prefix', { exact: true }).fill('full/');
+  await page.getByLabel('Back to revision').fill(String(revision));
+  await click('Preview');
+  await click('Restore 2 keys');
+  await see('its quota allows 1');
+  t.notMatch(await page.locator('main').innerText(), 'To revert this');
+  await root.quotas.set('full/', { maxKeys: 2 });
+  await click('Preview');
   await click('Restore 2 keys');
   await see('Restored 2 of 2 keys');
-  t.same(await valuesOf(scene, 'jobs/'), ['of ann', 'of ann']);
-  await open('undo?prefix=jobs/&by=nobody');
-  await see(/No change since revision \d+ is by nobody/);
+  await click('Preview');
+  await see('0 to create, 0 to change');
 }
 
 async function undoesNamespace(t: Test, scene: Users): Promise<void> {
@@ -183,6 +222,12 @@ async function hidesAuthors(t: Test, scene: Users): Promise<void> {
     [...(await valuesOf(scene, 'team/')), ...(await valuesOf(scene, 'secret'))],
     ['good', 'bad'],
   );
+  await open(`undo?prefix=team/&by=cat&to=${revision}`);
+  await see('choosing by author needs the role root');
+  await open('keys');
+  await see('team/');
+  await scene.root.auth.grantPermission('cat', 'read', { prefix: 'five/' });
+  await see('five/');
 }
 
 t.test('undo', inBrowser(), async (t) => {
@@ -210,6 +255,8 @@ t.test('undo', inBrowser(), async (t) => {
   await t.test('takes back exactly the keys of a change', (t) => undoesOneChange(t, users));
   await t.test('names the authors, and spares later edits', (t) => sparesLaterEdits(t, users));
   await t.test('takes back the changes of an author', (t) => undoesAuthor(t, users));
+  await t.test('names the keys that it leaves damaged', (t) => namesKeysThatStay(t, users));
+  await t.test('previews the same order again', (t) => previewsAgain(t, users));
   await t.test('brings a namespace back', (t) => undoesNamespace(t, users));
   await t.test('restores the keys . and ..', (t) => restoresDots(t, users));
   await t.test('shows a user without root no author and no foreign key', (t) =>

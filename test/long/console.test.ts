@@ -112,7 +112,7 @@ async function meetsFasterClient(t: Test, { page, client, see }: Scene): Promise
   await value.fill('light');
   await client.put('settings/theme', 'blue');
   await page.getByRole('button', { name: 'Save' }).click();
-  await see('Another client was faster.');
+  await see('Another client was faster');
   t.equal(await page.getByRole('textbox', { name: 'Stored now' }).textContent(), 'blue');
   t.equal(await page.getByRole('textbox', { name: 'Yours' }).textContent(), 'light');
   t.same(await barriersIn(page), []);

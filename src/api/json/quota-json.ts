@@ -7,12 +7,13 @@ import type {
   Served,
   UsageResponse,
 } from '../../gen/keychaindb/v1/kv.js';
+import { quotaStateOf } from '../../model/operations/quota.js';
 import { servedJson } from './json.js';
 
 export function usageJson(response: UsageResponse): string {
   const { total, folders, folderCount, directKeys, directBytes } = response;
   const withQuota = (usage: PrefixUsage): object => ({
-    ...usageFields(usage),
+    ...usageFields(usage, usage.quota),
     quota: usage.quota === undefined ? null : quotaFields(usage.quota),
   });
   return answerJson(response, {
@@ -34,13 +35,15 @@ export function quotaStatusJson(status: QuotaStatus): string {
 function statusFields({ quota, usage, folderCount }: QuotaStatus): object {
   return {
     ...(quota && quotaFields(quota)),
-    usage: usage.map(usageFields),
+    usage: usage.map((each) => usageFields(each, quota)),
     folderCount: String(folderCount),
   };
 }
 
-function usageFields({ prefix, keys, bytes }: PrefixUsage): object {
-  return { prefix: toBase64(prefix), keys: String(keys), bytes: String(bytes) };
+function usageFields(usage: PrefixUsage, quota: Quota | undefined): object {
+  const { prefix, keys, bytes } = usage;
+  const quotaState = quota === undefined ? null : quotaStateOf(usage, quota);
+  return { prefix: toBase64(prefix), keys: String(keys), bytes: String(bytes), quotaState };
 }
 
 function quotaFields({ prefix, each, maxKeys, maxBytes }: Quota): object {

@@ -11,7 +11,8 @@ const { answer, bytes, flag, listOf, long, number, orNull, partial, served, text
 const ofRead = { limit: whole, node: text, local: flag };
 const size = { keys: long, bytes: long };
 const quota = { prefix: bytes, each: flag, maxKeys: orNull(long), maxBytes: orNull(long) };
-const withQuota = { prefix: bytes, ...size, quota: orNull(answer(quota)) };
+const usage = { prefix: bytes, ...size, quotaState: orNull(text) };
+const withQuota = { ...usage, quota: orNull(answer(quota)) };
 
 /** The usage of prefixes, and their quotas. */
 export const quotaRoutes: readonly ApiRoute[] = [
@@ -35,9 +36,7 @@ export const quotaRoutes: readonly ApiRoute[] = [
     says: 'List the quotas with their usage',
     query: partial(ofRead),
     answer: answer({
-      quotas: listOf(
-        answer({ ...quota, usage: listOf(answer({ prefix: bytes, ...size })), folderCount: long }),
-      ),
+      quotas: listOf(answer({ ...quota, usage: listOf(answer(usage)), folderCount: long })),
       revision: long,
       served,
     }),

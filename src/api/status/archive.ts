@@ -125,7 +125,7 @@ export function archiveText({ url, revision, lagMs, gaps, error }: ArchiveReport
     revision === null
       ? 'nothing is known to be restorable'
       : `restorable through revision ${revision}, ${lost} would be lost`,
-    gaps === 0 ? '' : `${gaps} ${gaps === 1 ? 'gap' : 'gaps'} (see \`archive status\`)`,
+    gaps === 0 ? '' : `${gaps} ${gaps === 1 ? 'gap' : 'gaps'} (see \`keychaindb archive status\`)`,
     error,
   ];
   return `${url}: ${facts.filter(Boolean).join('; ')}`;

@@ -32,6 +32,12 @@ export function typedKey(typed: string, { hasEscapes }: { readonly hasEscapes: b
   return keyText(hasEscapes ? keyOf(typed) : encoder.encode(typed));
 }
 
+/** Finds a text in keys as `keyText` writes them, in any case. The user may have typed it, or copied it from the page with its escapes. */
+export function searchFor(typed: string): (key: string) => boolean {
+  const wanted = [typed, typedKey(typed, { hasEscapes: false })].map((each) => each.toLowerCase());
+  return (key) => wanted.some((each) => key.toLowerCase().includes(each));
+}
+
 /** A key in a path or a query: each byte that is no plain letter as `%XX`. */
 export function percentEncoded(key: Uint8Array): string {
   let encoded = '';

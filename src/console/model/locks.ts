@@ -40,11 +40,29 @@ export function holdersIn(value: string): number {
   return Number(/^semaphore:(\d+)$/.exec(value)?.[1] ?? 1);
 }
 
+export interface BarrierState {
+  readonly parties: number;
+  readonly hasPassed: boolean;
+}
+
+/** According to the value of a contender. Undefined: the queue is no barrier. */
+export function barrierIn(value: string): BarrierState | undefined {
+  const [, count, passed] = /^barrier:(\d+)(:passed)?$/.exec(value) ?? [];
+  return count === undefined
+    ? undefined
+    : { parties: Number(count), hasPassed: passed !== undefined };
+}
+
+/** Waiters for a lock watch the places before their own, which may be newer than the queues. */
+export function isPlace(key: string, queues: readonly Queue[]): boolean {
+  const isListed = queues.some(({ contenders }) => contenders.some((each) => each.key === key));
+  return isListed || /\/-?[0-9a-f]{12,16}$/.test(key);
+}
+
 /** Undefined: the key does not end in the id of its lease. */
 function lockNameOf({ key, lease }: LeasedKey): string | undefined {
   const slash = key.lastIndexOf('/');
   // Clients of etcd know the id as a number with a sign.
   const id = BigInt.asIntN(64, BigInt(lease)).toString(16);
-  const isPlace = slash > 0 && key.slice(slash + 1) === id;
-  return isPlace ? key.slice(0, slash) : undefined;
+  return slash > 0 && key.slice(slash + 1) === id ? key.slice(0, slash) : undefined;
 }

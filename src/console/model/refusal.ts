@@ -23,6 +23,11 @@ export class Refusal extends Error {
     return this.status === 503 || this.status === 504;
   }
 
+  /** A write that ended with this error may have been applied. */
+  get isOutcomeUnknown(): boolean {
+    return Math.floor(this.status / 100) !== 4;
+  }
+
   /** The same request may succeed later. */
   get isPassing(): boolean {
     return this.reason === noAnswer || this.status === 429 || this.isOutage;

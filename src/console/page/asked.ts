@@ -1,11 +1,11 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { type Asked, unanswered } from '../model/panel-state.js';
 import { type Refusal, refusalOf } from '../model/refusal.js';
-import { condition, tick } from './live.js';
-import { readsLocally, user } from './request.js';
+import { calmRevision, condition, tick } from './live.js';
+import { changesOfRights, readsLocally, user } from './request.js';
 
 /**
- * Sends a request when the component appears, and again after each login, when the quorum goes or returns, and after a passing error.
+ * Sends a request when the component appears, and again after each login or change of rights, when the quorum goes or returns, and after a passing error.
  * @param of what the request depends on: a change cancels the running request, and sends a new one
  * @param refresh a change repeats the request after the running one, so that a slow request on a busy cluster still finishes. Without
  *   it, an answer stays as it is while the state of the cluster changes.
@@ -22,7 +22,7 @@ export function useAsked<Answer>(
   const round = `${retriedAt.current} ${refresh} ${refresh !== undefined && condition.value}`;
   const newest = useRef({ question, round });
   newest.current = { question, round };
-  const inputs = [subject, user.value, readsLocally.value];
+  const inputs = [subject, user.value, changesOfRights.value, readsLocally.value];
   const poll = useRef<() => Promise<void>>(undefined);
   useEffect(() => {
     const end = new AbortController();
@@ -54,6 +54,27 @@ export function useAsked<Answer>(
   }, inputs);
   useEffect(() => void poll.current?.(), [...inputs, round]);
   return state.subject === subject ? state : { ...state, error: undefined, isWaiting: true };
+}
+
+/** Keys that a search may read for each tick. */
+const keysInTick = 10_000;
+
+/**
+ * A search that is repeated when the data has changed. The more keys it reads, the rarer that is.
+ * @param keysRead by the search that gave this answer; `Infinity`: never repeat it
+ */
+export function useSearch<Answer>(
+  question: (signal: AbortSignal) => Promise<Answer>,
+  of: Parameters<typeof useAsked>[1],
+  keysRead: (answer: Answer) => number,
+): Asked<Answer> {
+  const last = useRef({ revision: calmRevision.value, tick: tick.value, keys: 0 }).current;
+  const isDue = (tick.value - last.tick) * keysInTick >= last.keys;
+  if (isDue && last.revision !== calmRevision.value)
+    Object.assign(last, { revision: calmRevision.value, tick: tick.value });
+  const asked = useAsked(question, of, last.revision);
+  last.keys = asked.answer === undefined ? 0 : keysRead(asked.answer);
+  return asked;
 }
 
 export interface Action {

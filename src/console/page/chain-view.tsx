@@ -10,7 +10,7 @@ import { ChainDrawing } from './chain-drawing.js';
 import { isBusy, lags, rates, report, revision, spanMs, status, trouble } from './live.js';
 import { clockText, countText, durationText, numberText } from './numbers.js';
 import { Panel } from './panel.js';
-import { Alert, Message } from './parts.js';
+import { Alert, Sentence } from './parts.js';
 import { Problems } from './problems.js';
 import { ask } from './request.js';
 import { TimeLine } from './time-line-view.js';
@@ -99,7 +99,7 @@ function Archive({ status: { archive, availability } }: { readonly status: Statu
     <div class="archive">
       <h2>Archive</h2>
       <p class={isBad ? 'bad' : ''}>
-        <Message text={lossText(archive)} /> {archive && <small>{archive.url}</small>}
+        <Sentence text={lossText(archive)} /> {archive && <small>{archive.url}</small>}
       </p>
       {archive?.error && <Alert text={archive.error} />}
     </div>

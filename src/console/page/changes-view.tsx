@@ -20,7 +20,7 @@ import { Time } from './parts.js';
 import { linkTo, place, revisionIn } from './place.js';
 import { rangesBelow, read } from './stored.js';
 import { UndoQuestion } from './undo-question.js';
-import { Diff, PreviewText, Value } from './value-view.js';
+import { PreviewText, Values } from './value-view.js';
 
 /** What the address selects. A filter makes the page search further back. */
 function selection() {
@@ -115,7 +115,7 @@ function ChangeList({
   readonly live: Feed;
   readonly ranges: readonly KeyRange[];
 }) {
-  const { prefix, by, kind, until } = selection();
+  const { by, kind, until } = selection();
   const [paused, setPaused] = useState<Feed>();
   const [opened, setOpened] = useState<Opened>();
   const feed = paused ?? live;
@@ -147,9 +147,9 @@ function ChangeList({
           </button>
         )}
         {by !== '' && feed.rows.length > 0 && (
-          <a class="end" href={linkTo('undo', { prefix, by })}>
-            Undo the changes of this author…
-          </a>
+          <small class="end">
+            To undo this author's changes, choose Undo… at the first bad one.
+          </small>
         )}
       </div>
       {ranges.length > rangesMax && (
@@ -303,6 +303,11 @@ function Change({ row, ranges, opened, open }: ChangeProps) {
             readable={ranges}
             close={() => open(undefined)}
           />
+          {by !== undefined && (
+            <a href={linkTo('undo', { prefix: selection().prefix, by, to: String(revision - 1) })}>
+              Undo the changes of this author from here on…
+            </a>
+          )}
         </div>
       )}
     </li>
@@ -321,22 +326,5 @@ function Difference({ name, revision }: { readonly name: string; readonly revisi
       <Panel of={asked}>{([before, after]) => <Values before={before} after={after} />}</Panel>
       <a href={linkTo('keys', { prefix: folderOf(name), key: name })}>All versions of this key</a>
     </div>
-  );
-}
-
-/** Undefined: the key did not exist. */
-function Values({ before, after }: Readonly<Record<'before' | 'after', Uint8Array | undefined>>) {
-  if (before && after) return <Diff before={before} after={after} />;
-  const only = before ?? after;
-  if (only === undefined) return null;
-  return (
-    <>
-      <p class="hint">
-        {before
-          ? 'The key was deleted. It had this value.'
-          : 'The key was created with this value.'}
-      </p>
-      <Value value={only} />
-    </>
   );
 }

@@ -15,7 +15,7 @@ import { TopView } from './top-view.js';
 import { UndoView } from './undo-view.js';
 import { UsageView } from './usage-view.js';
 import { WatchesView } from './watches-view.js';
-import { WithRights } from './with-rights.js';
+import { FollowRights, WithRights } from './with-rights.js';
 import { WritesView } from './writes-view.js';
 
 const contents: Readonly<Record<ViewName, () => ComponentChild>> = {
@@ -25,12 +25,21 @@ const contents: Readonly<Record<ViewName, () => ComponentChild>> = {
   changes: () => <WithRights view={(rights) => <ChangesView {...rights} />} />,
   undo: () => <WithRights view={(rights) => <UndoView {...rights} />} />,
   usage: () => <WithRights view={(rights) => <UsageView {...rights} />} />,
-  top: () => <TopView />,
-  writes: () => <WritesView />,
+  top: () => forOperators(<TopView />),
+  writes: () => forOperators(<WritesView />),
   locks: () => <WithRights view={(rights) => <LocksView {...rights} />} />,
-  leases: () => <LeasesView />,
-  watches: () => <WatchesView />,
+  leases: () => forOperators(<LeasesView />),
+  watches: () => forOperators(<WatchesView />),
 };
+
+function forOperators(view: ComponentChild) {
+  return (
+    <>
+      <FollowRights />
+      {view}
+    </>
+  );
+}
 
 export function Console() {
   const { view } = place.value;

@@ -1,4 +1,5 @@
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
+import { compareKeys } from '../../base/key-order.js';
 import { type Action, useAction } from './asked.js';
 import { type Outcome, remove, type Stored, store } from './stored.js';
 import { useUnsaved } from './unsaved.js';
@@ -30,8 +31,8 @@ export interface Editing {
   readonly done:
     | { readonly what: string; readonly revision: number; readonly traceId: string }
     | undefined;
-  /** Another client was faster: nothing was stored. */
-  readonly conflict: { readonly seen: number; readonly theirs: Stored | undefined } | undefined;
+  /** A save has met that change, and stored nothing. */
+  readonly isRefused: boolean;
   write(value: Uint8Array): void;
   /** Goes back to the stored value. */
   discard(): void;
@@ -44,59 +45,96 @@ export interface Editing {
 
 const empty = new Uint8Array(0);
 
-/** Changes a value only if it is still the one that the user has seen. */
-export function useEditing({ name, stored, takeDraft, reload }: EditingOptions): Editing {
-  const storedRevision = stored?.revision ?? 0;
+/** What the user has typed, until the page has read it back as the stored value. */
+function useDraft(storedRevision: number, takeDraft: EditingOptions['takeDraft']) {
   const [draft, setDraft] = useState<Draft | undefined>(() => {
     const value = takeDraft();
     return value && { value, base: storedRevision };
   });
-  const [conflict, setConflict] = useState<Editing['conflict']>();
-  const [done, setDone] = useState<Editing['done']>();
-  const action = useAction();
   useEffect(() => {
     // An effect runs late: the user may have begun the next draft.
     if (draft?.isSaved && draft.base <= storedRevision)
       setDraft((now) => (now === draft ? undefined : now));
   }, [draft, storedRevision]);
-
   const isChanged = draft !== undefined && draft.isSaved === undefined;
   useUnsaved(isChanged);
   const base = draft?.base ?? storedRevision;
+  /** The revision of the last save, until the page has read it. */
+  const awaited = useRef(0);
+  if (storedRevision >= awaited.current) awaited.current = 0;
+  const saved = (value: Uint8Array, revision: number): void => {
+    awaited.current = revision;
+    // What the user has typed during the request stays a draft.
+    const whole = { value, base: revision, isSaved: true } as const;
+    setDraft((now) => (now?.value === value ? whole : now && { ...now, base: revision }));
+  };
+  const isOutdated = isChanged && base !== storedRevision && awaited.current === 0;
+  return { draft, setDraft, isChanged, isOutdated, base, saved };
+}
+
+/** Changes a value only if it is still the one that the user has seen. */
+export function useEditing({ name, stored, takeDraft, reload }: EditingOptions): Editing {
+  const storedRevision = stored?.revision ?? 0;
+  const { draft, setDraft, isChanged, isOutdated, base, saved } = useDraft(
+    storedRevision,
+    takeDraft,
+  );
+  const [isRefused, setRefused] = useState(false);
+  const [done, setDone] = useState<Editing['done']>();
+  const action = useAction();
+  /** The value of a save that may have been stored, although no answer has said so. */
+  const sent = useRef<Uint8Array>(undefined);
   const value = draft?.value ?? stored?.value ?? empty;
 
   const finish = (what: string, outcome: Outcome): void => {
     setDone(outcome.type === 'done' ? { what, ...outcome } : undefined);
     reload();
   };
+  const settle = (value: Uint8Array, outcome: Outcome): void => {
+    if (outcome.type === 'done') {
+      sent.current = undefined;
+      saved(value, outcome.revision);
+    }
+    setRefused(outcome.type !== 'done');
+    finish('Saved as', outcome);
+  };
   const saveOver = (revision: number): void =>
     action.run(async () => {
+      const earlier = sent.current;
+      sent.current = value;
       const outcome = await store(name, value, revision);
-      setConflict(outcome.type === 'done' ? undefined : { seen: base, theirs: outcome.theirs });
-      if (outcome.type === 'done') {
-        const saved = { value, base: outcome.revision, isSaved: true } as const;
-        // What the user has typed during the request stays a draft.
-        setDraft((now) => (now?.value === value ? saved : now && { ...now, base: saved.base }));
-      }
-      finish('Saved as', outcome);
+      sent.current = earlier;
+      settle(value, outcome);
     });
+  const isNewer = isOutdated && !action.isWaiting;
+  const isOwn = isNewer && stored && sent.current && compareKeys(stored.value, sent.current) === 0;
+  const own = isOwn ? sent.current : undefined;
+  useEffect(() => {
+    const outcome = {
+      type: 'done',
+      revision: storedRevision,
+      traceId: `${storedRevision}`,
+    } as const;
+    if (own !== undefined) action.run(async () => settle(own, outcome));
+  }, [own]);
   return {
     value,
     isChanged,
     action,
     done,
-    conflict,
-    isBehind: isChanged && base !== storedRevision,
+    isBehind: isNewer && own === undefined,
+    isRefused: isRefused && isChanged && own === undefined,
     write: (next) => setDraft({ value: next, base }),
     discard: () => {
       setDraft(undefined);
-      setConflict(undefined);
+      setRefused(false);
+      sent.current = undefined;
       reload();
     },
     save: () => {
       if (isChanged && !action.isWaiting) saveOver(base);
     },
-    insist: () => saveOver(conflict?.theirs?.revision ?? 0),
+    insist: () => saveOver(storedRevision),
     remove: (revision) =>
       action.run(async () => {
         const outcome = await remove(name, revision);

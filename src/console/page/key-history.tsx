@@ -7,7 +7,7 @@ import { Panel } from './panel.js';
 import { Time } from './parts.js';
 import { goToKeys, linkTo } from './place.js';
 import { historyOf, type Version } from './stored.js';
-import { Diff, PreviewText } from './value-view.js';
+import { PreviewText, Values } from './value-view.js';
 
 const pageSize = 12;
 
@@ -147,6 +147,7 @@ function Comparison({
   readonly pair: Pair;
   readonly setPair: (pair: Pair | undefined) => void;
 }) {
+  const valueAt = (side: keyof Pair) => (pair[side].isDeleted ? undefined : pair[side].value);
   const choice = (side: keyof Pair, label: string) => {
     // On a busy key the chosen version may have left the newest page.
     const isListed = versions.some(({ revision }) => revision === pair[side].revision);
@@ -179,7 +180,7 @@ function Comparison({
           Close
         </button>
       </div>
-      <Diff before={pair.before.value} after={pair.after.value} />
+      <Values before={valueAt('before')} after={valueAt('after')} />
     </div>
   );
 }

@@ -1,6 +1,6 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { crumbsOf, type Row } from '../model/folders.js';
-import { afterTyping, useAction, useAsked } from './asked.js';
+import { afterTyping, useAction, useAsked, useSearch } from './asked.js';
 import { calmRevision, tick } from './live.js';
 import { bytesText, countText, numberText } from './numbers.js';
 import { ErrorNote, Panel } from './panel.js';
@@ -217,12 +217,13 @@ function Folder({ scope, chosen, at }: Props) {
 
 function Results({ scope, text, chosen, at }: Props & { readonly text: string }) {
   const [rounds, setRounds] = useState(1);
-  const asked = useAsked(
+  const asked = useSearch(
     async (signal) => {
       await afterTyping();
       return search(scope, { text, rounds }, { at, signal });
     },
     [rounds, at],
+    ({ searched }) => (at === undefined ? searched : Number.POSITIVE_INFINITY),
   );
   return (
     <Panel of={asked} loading="Searching…">

@@ -1,6 +1,6 @@
 import { useState } from 'preact/hooks';
-import { fromBase64, keyText } from '../model/key-text.js';
-import { afterTyping, useAction, useAsked } from './asked.js';
+import { fromBase64, keyText, searchFor } from '../model/key-text.js';
+import { afterTyping, useAction, useAsked, useSearch } from './asked.js';
 import { ClientOfKey } from './client-of-key.js';
 import { tick } from './live.js';
 import { countText, durationText, leaseHex, numberText } from './numbers.js';
@@ -34,17 +34,18 @@ export function LeasesView() {
     [],
     `${tick.value} ${chosen}`,
   );
-  const found = useAsked(
+  const found = useSearch(
     async (signal) => (text !== '' ? keysByLease(text, signal) : undefined),
     [text],
+    (answer) => answer?.searched ?? 0,
   );
   // By id, so that rows stay in place while keepalives come.
   const leases = (asked.answer?.leases ?? [])
     .filter(
       ({ id }) =>
-        found.answer?.has(id) ||
+        found.answer?.keys.has(id) ||
         id.includes(text) ||
-        leaseHex(id).includes(text.replace(/^0x/, '')),
+        leaseHex(id).includes(text.toLowerCase().replace(/^0x/, '')),
     )
     .sort((a, b) => a.id.length - b.id.length || (a.id < b.id ? -1 : 1));
   return (
@@ -64,7 +65,7 @@ export function LeasesView() {
             <ErrorNote error={found.error} isRepeated />
             <Table columns={['Lease', 'TTL', 'Left', 'Keys']}>
               {leases.slice(0, rows).map((lease) => (
-                <LeaseRow key={lease.id} lease={lease} found={found.answer?.get(lease.id)} />
+                <LeaseRow key={lease.id} lease={lease} found={found.answer?.keys.get(lease.id)} />
               ))}
             </Table>
             {text !== '' && leases.length === 0 && found.error === undefined && (
@@ -88,16 +89,16 @@ export function LeasesView() {
 async function keysByLease(
   text: string,
   signal: AbortSignal,
-): Promise<ReadonlyMap<string, string>> {
+): Promise<{ readonly keys: ReadonlyMap<string, string>; readonly searched: number }> {
   await afterTyping();
   // Only root may list leases, and root may read all keys.
   const ranges = [{ from: new Uint8Array(0), to: undefined }];
-  const found = new Map<string, string>();
-  for await (const entries of leasedKeys(ranges, signal)) {
-    for (const { key, lease } of entries) {
-      if (!found.has(lease) && key.toLowerCase().includes(text.toLowerCase()))
-        found.set(lease, key);
-    }
+  const matches = searchFor(text);
+  const found = { keys: new Map<string, string>(), searched: 0 };
+  for await (const { keys, searched } of leasedKeys(ranges, signal)) {
+    for (const { key, lease } of keys)
+      if (!found.keys.has(lease) && matches(key)) found.keys.set(lease, key);
+    found.searched = searched;
   }
   return found;
 }

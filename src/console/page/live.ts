@@ -49,8 +49,7 @@ const graceMs = 2_000;
 async function lookAtChain(): Promise<void> {
   const known = status.value;
   try {
-    const headers = { 'x-keychaindb-timeout': '2s' };
-    const answer = await ask<StatusReport>('/v1/status', { headers });
+    const answer = await ask<StatusReport>('/v1/status', { timeoutMs: 2_000 });
     isBusy.value = known.answer !== undefined && newestRevision(answer) > revision.value;
     status.value = { answer, answeredAt: Date.now(), error: undefined, isWaiting: false };
   } catch (thrown) {

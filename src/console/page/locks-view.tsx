@@ -1,66 +1,66 @@
 import { useState } from 'preact/hooks';
 import { textIn } from '../model/key-text.js';
-import { holdersIn, type LeasedKey, type Queue, queuesAmong } from '../model/locks.js';
+import { barrierIn, holdersIn, type LeasedKey, type Queue, queuesAmong } from '../model/locks.js';
 import type { KeyRange } from '../model/rights.js';
-import { useAsked } from './asked.js';
+import { useAsked, useSearch } from './asked.js';
+import { Barrier, Gates } from './barriers.js';
 import { ClientOfKey } from './client-of-key.js';
-import { calmRevision, tick } from './live.js';
+import { calmRevision } from './live.js';
 import { countText, leaseHex, numberText } from './numbers.js';
 import { Panel } from './panel.js';
 import { linkTo } from './place.js';
 import { leasedKeys, read } from './stored.js';
 
 const pageCards = 24;
-/** Pages of 10,000 keys that are searched until the user asks for all. */
-const unaskedPagesMax = 20;
+/** Keys that are searched until the user asks for all. */
+const unaskedKeysMax = 200_000;
 
 interface Search {
   readonly queues: readonly Queue[];
-  readonly pages: number;
+  readonly searched: number;
   readonly isComplete: boolean;
 }
 
 /** Any key may belong to a lock, so all readable keys are searched. */
 async function findQueues(
   readable: readonly KeyRange[],
-  pagesMax: number,
+  keysMax: number,
   signal: AbortSignal,
 ): Promise<Search> {
   const keys: LeasedKey[] = [];
-  let pages = 0;
-  for await (const entries of leasedKeys(readable, signal)) {
-    keys.push(...entries);
-    pages += 1;
-    if (pages > pagesMax + readable.length) {
+  let searched = 0;
+  for await (const page of leasedKeys(readable, signal)) {
+    keys.push(...page.keys);
+    searched = page.searched;
+    if (searched > keysMax) {
       // A queue that the last page has cut could show a waiter as its holder.
       const last = keys.at(-1)?.key ?? '';
       const whole = queuesAmong(keys).filter(({ name }) => !last.startsWith(`${name}/`));
-      return { queues: whole, pages, isComplete: false };
+      return { queues: whole, searched, isComplete: false };
     }
   }
-  return { queues: queuesAmong(keys), pages, isComplete: true };
+  return { queues: queuesAmong(keys), searched, isComplete: true };
 }
 
-export function LocksView({ readable }: { readonly readable: readonly KeyRange[] }) {
-  const [pagesMax, setPagesMax] = useState(unaskedPagesMax);
+interface Props {
+  readonly readable: readonly KeyRange[];
+  readonly isRoot: boolean;
+}
+
+export function LocksView({ readable, isRoot }: Props) {
+  const [keysMax, setKeysMax] = useState(unaskedKeysMax);
   const [cards, setCards] = useState(pageCards);
-  const [pages, setPages] = useState(1);
-  const asked = useAsked(
-    async (signal) => {
-      const found = await findQueues(readable, pagesMax, signal);
-      setPages(found.pages);
-      return found;
-    },
-    [pagesMax],
-    // The more keys there are, the rarer is the search.
-    pages <= 1 ? calmRevision.value : Math.floor(tick.value / pages),
+  const asked = useSearch(
+    (signal) => findQueues(readable, keysMax, signal),
+    [keysMax],
+    ({ searched }) => searched,
   );
   const found = ({ queues, isComplete }: Search) => (
     <>
       {!isComplete && (
         <p class="note">
           Only the first keys were searched: there may be more locks.{' '}
-          <button type="button" class="quiet" onClick={() => setPagesMax(Number.POSITIVE_INFINITY)}>
+          <button type="button" class="quiet" onClick={() => setKeysMax(Number.POSITIVE_INFINITY)}>
             Search all keys
           </button>
         </p>
@@ -84,10 +84,16 @@ export function LocksView({ readable }: { readonly readable: readonly KeyRange[]
   );
   return (
     <section class="stack">
-      <h2>Locks and elections</h2>
+      <h2>Locks, elections and barriers</h2>
       <Panel of={asked} loading="Searching…">
         {found}
       </Panel>
+      {isRoot && asked.answer && <Gates queues={asked.answer.queues} />}
+      {isRoot && (
+        <p class="hint">
+          A gate shows only at the server or worker at which a client waits for it.
+        </p>
+      )}
     </section>
   );
 }
@@ -112,7 +118,11 @@ function LockCard({ queue }: { readonly queue: Queue }) {
         <a href={linkTo('keys', { prefix: `${name}/`, key })}>{name}</a>
       </h3>
       <Panel of={asked}>
-        {(value) => <Contenders queue={queue} value={asked.isWaiting ? '' : value} />}
+        {(value) => {
+          const barrier = barrierIn(value);
+          if (barrier) return <Barrier contenders={contenders} {...barrier} />;
+          return <Contenders queue={queue} value={asked.isWaiting ? '' : value} />;
+        }}
       </Panel>
     </li>
   );

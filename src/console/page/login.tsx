@@ -1,6 +1,6 @@
 import { signal } from '@preact/signals';
 import { useEffect, useRef } from 'preact/hooks';
-import { refusalOf } from '../model/refusal.js';
+import { noAnswer, type Refusal, refusalOf } from '../model/refusal.js';
 import { useAction } from './asked.js';
 import { Alert, Message } from './parts.js';
 import { ask, loginRefusal, setUser, user } from './request.js';
@@ -20,7 +20,7 @@ export function Login() {
       {logoutFailure.value !== '' && (
         <p class="note bad" role="alert">
           This tab has forgotten your token, but <b>the token may be valid until it expires</b>. A
-          new password revokes it. <Message text={logoutFailure.value} />
+          new password revokes it. The logout failed: <Message text={logoutFailure.value} />
         </p>
       )}
       {refusal && <LoginForm why={refusal.reason === 'LOGIN_NEEDED' ? '' : refusal.message} />}
@@ -32,7 +32,7 @@ function LoginForm({ why }: { readonly why: string }) {
   const action = useAction();
   const form = useRef<HTMLFormElement>(null);
   useEffect(() => form.current?.scrollIntoView({ block: 'nearest' }), []);
-  const error = action.error?.message ?? why;
+  const error = action.error === undefined ? why : failureText(action.error);
   const submit = (event: SubmitEvent): void => {
     event.preventDefault();
     const fields = new FormData(event.target as HTMLFormElement);
@@ -65,6 +65,12 @@ function LoginForm({ why }: { readonly why: string }) {
       </button>
     </form>
   );
+}
+
+function failureText({ isPassing, reason, message }: Refusal): string {
+  if (!isPassing) return message;
+  const cause = reason === noAnswer ? 'this server does not answer' : message;
+  return `You are not logged in: try again. The cause: ${cause}`;
 }
 
 export function LogoutButton() {

@@ -26,7 +26,15 @@ export function NewKey({ prefix }: { readonly prefix: string }) {
     });
   };
   return (
-    <form class="panel editor" onSubmit={submit} onInput={() => setTyped(true)}>
+    <form
+      class="panel editor"
+      onSubmit={submit}
+      onInput={() => setTyped(true)}
+      onKeyDown={({ key, ctrlKey, metaKey, currentTarget }) => {
+        if (key === 'Enter' && (ctrlKey || metaKey) && !action.isWaiting)
+          currentTarget.requestSubmit();
+      }}
+    >
       <h2>New key</h2>
       <KeyField label="Key" name="key" initial={prefix} isRequired />
       <div class="field">

@@ -29,7 +29,7 @@ export function Outage() {
         {kinds.map((kind) => (
           <li key={kind} class={availability[kind] === '' ? 'works' : ''}>
             <b>
-              {requests[kind]} {availability[kind] === '' ? 'work.' : 'have stopped.'}
+              {requests[kind]} {availability[kind] === '' ? 'work.' : 'have stopped:'}
             </b>{' '}
             {availability[kind] !== '' && <Message text={availability[kind]} />}
             {kind === 'localReads' && availability[kind] === '' && 'They may return stale data.'}

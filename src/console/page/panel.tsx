@@ -35,7 +35,7 @@ export function Panel<Answer>({
       {state.name === 'stale' && (
         <p class="stale" role="status">
           <b>
-            Stale since {state.since === undefined ? 'an unknown time' : clockText(state.since)}.
+            Stale since {state.since === undefined ? 'an unknown time' : clockText(state.since)}:
           </b>{' '}
           <Message text={shortCause(state.cause)} />
         </p>

@@ -4,17 +4,21 @@ import { timeText } from './numbers.js';
 
 /* The small components that all views share. */
 
-/** A message of the API as a sentence: its commands stand between backticks. */
+/** A message of the API. It may begin with a key or a name, and keys may have backticks. So only known commands are marked as code. */
 export function Message({ text }: { readonly text: string }) {
-  const sentence = text.charAt(0).toUpperCase() + text.slice(1);
-  const ended = /[.!?]$/.test(sentence) ? sentence : `${sentence}.`;
+  const ended = /[.!?]$/.test(text) ? text : `${text}.`;
   return (
     <>
       {ended
-        .split('`')
+        .split(/`((?:keychaindb |etcdctl |kubectl |server |--)[^`]*)`/)
         .map((part, index) => (index % 2 === 0 ? part : <code key={index}>{part}</code>))}
     </>
   );
+}
+
+/** For a text whose first word is never a user's. */
+export function Sentence({ text }: { readonly text: string }) {
+  return <Message text={text.charAt(0).toUpperCase() + text.slice(1)} />;
 }
 
 /** Local time; the tooltip has UTC. @param at ISO 8601 */

@@ -51,9 +51,10 @@ function editorOf({ view, fields: { key, at, new: isNew } }: Place): string {
   return JSON.stringify(view === 'keys' ? [key, at, isNew] : view);
 }
 
-/** Undefined: the text is no revision. */
+/** It may have commas, as the pages print it. Undefined: the text is no revision. */
 export function revisionIn(text = ''): number | undefined {
-  return /^[1-9]\d{0,14}$/.test(text) ? Number(text) : undefined;
+  const isRevision = /^[1-9](\d{0,14}|\d{0,2}(,\d{3}){1,4})$/.test(text);
+  return isRevision ? Number(text.replaceAll(',', '')) : undefined;
 }
 
 type Fields = Readonly<Record<string, string | undefined>>;

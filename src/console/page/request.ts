@@ -27,6 +27,9 @@ export function setUser(next: User | undefined): void {
 /** A view of keys sets this while the cluster answers no strong read. Reads of keys then go to a server's own store. */
 export const readsLocally = signal(false);
 
+/** Grows when the user's rights change. Every panel then asks again. */
+export const changesOfRights = signal(0);
+
 export interface Sent {
   readonly method?: 'GET' | 'POST' | 'PUT' | 'DELETE';
   readonly body?: unknown;
@@ -34,19 +37,26 @@ export interface Sent {
   readonly signal?: AbortSignal | undefined;
   /** The request goes on if the tab is closed. */
   readonly outlivesPage?: boolean;
+  /** For the server's answer. */
+  readonly timeoutMs?: number;
 }
 
-/** Longer than the 5 s in which the server answers. */
-const timeoutMs = 8_000;
+/** The server answers within its timeout, 5 s by default. The page waits half as long again. */
+const lateShare = 1.5;
 
 async function respond(
   path: string,
-  { method = 'GET', body, headers, signal, outlivesPage = false }: Sent,
-  late = AbortSignal.timeout(timeoutMs),
+  { method = 'GET', body, headers, signal, outlivesPage = false, timeoutMs }: Sent,
+  late = AbortSignal.timeout(lateShare * (timeoutMs ?? 5_000)),
 ): Promise<Response> {
   const token = user.peek()?.token;
   const response = await fetch(path, {
-    ...{ method, headers: { ...headers, ...(token && { authorization: `Bearer ${token}` }) } },
+    method,
+    headers: {
+      ...headers,
+      ...(token && { authorization: `Bearer ${token}` }),
+      ...(timeoutMs && { 'x-keychaindb-timeout': `${timeoutMs}ms` }),
+    },
     keepalive: outlivesPage,
     signal: signal === undefined ? late : AbortSignal.any([signal, late]),
     ...(body !== undefined && { body: JSON.stringify(body) }),

@@ -1,18 +1,13 @@
 import type { NodeRow, ServerRow, StatusReport } from '../../api/status/report.js';
 import { kindText } from '../model/replicas.js';
 import { phaseOf } from '../model/time-line.js';
-import { useAsked } from './asked.js';
-import { status, tick } from './live.js';
+import { status } from './live.js';
 import { bytesText, durationText, numberText, roughText } from './numbers.js';
 import { Panel } from './panel.js';
 import { Facts, Table } from './parts.js';
 import { linkTo, place } from './place.js';
 import { Problems } from './problems.js';
-import { ask } from './request.js';
-
-interface ServersJson {
-  readonly servers: readonly { readonly id: string; readonly clientUrls: readonly string[] }[];
-}
+import { useServers } from './server-links.js';
 
 /** The facts in the table. A fact that no server has gets no column. */
 const columns = [
@@ -36,16 +31,12 @@ export function ServersView() {
 }
 
 function Servers({ status }: { readonly status: StatusReport }) {
-  const { answer } = useAsked(
-    (signal) => ask<ServersJson>('/v1/servers', { signal }),
-    [],
-    tick.value,
-  );
+  const servers = useServers();
   const { id } = place.value.fields;
   const rows = status.nodes
     .toSorted((a, b) => a.id.localeCompare(b.id, 'en', { numeric: true }))
     .map((node) => {
-      const urls = answer?.servers.find((each) => each.id === node.id)?.clientUrls ?? [];
+      const urls = servers.find((each) => each.id === node.id)?.clientUrls ?? [];
       const facts: ServerFacts = factsOf(node, status, urls);
       return { id: node.id, key: `${node.id} ${node.incarnation}`, phase: phaseOf(node), facts };
     })
@@ -89,6 +80,8 @@ function Servers({ status }: { readonly status: StatusReport }) {
   );
 }
 
+const goneMs = 2_000;
+
 type ServerFacts = Readonly<Record<string, string | undefined>>;
 
 function witnessFacts(witness: ServerRow, { coordinators }: StatusReport): ServerFacts {
@@ -106,6 +99,8 @@ function witnessFacts(witness: ServerRow, { coordinators }: StatusReport): Serve
 function factsOf(node: NodeRow, status: StatusReport, clientUrls: readonly string[]) {
   const { id, since, revision, lag, uptimeMs, residentBytes, syncMs } = node;
   const { diskFreeBytes: free, diskTotalBytes: total } = node;
+  // The status keeps the last figures of a process that is gone.
+  const isHeard = (node.silentMs ?? Number.POSITIVE_INFINITY) < goneMs;
   const server = status.servers.find((each) => each.id === id);
   const coordinator = status.coordinators.find((each) => each.id === server?.coordinator);
   return {
@@ -121,11 +116,11 @@ function factsOf(node: NodeRow, status: StatusReport, clientUrls: readonly strin
     'Client address': clientUrls.join(' ') || undefined,
     'Peer address': node.address,
     Version: node.version || undefined,
-    Uptime: uptimeMs === null ? undefined : durationText(uptimeMs),
+    Uptime: uptimeMs === null || !isHeard ? undefined : durationText(uptimeMs),
     'Store on disk': typeof node.storeBytes === 'number' ? bytesText(node.storeBytes) : undefined,
     'Disk free': free === null ? undefined : bytesText(free),
     'Disk size': total === null ? undefined : bytesText(total),
-    Memory: residentBytes === null ? undefined : bytesText(residentBytes),
+    Memory: residentBytes === null || !isHeard ? undefined : bytesText(residentBytes),
     'Sync (p50)': syncMs === null ? undefined : `${roughText(syncMs)} ms`,
     Revision: revision === null ? undefined : numberText(revision),
     Lag: lag === null ? undefined : numberText(lag),

@@ -101,9 +101,13 @@ function TimeField({
       <button type="submit" disabled={action.isWaiting}>
         Go to time
       </button>
-      {action.error && <Alert text={action.error.message} />}
+      {action.error && <Alert text={withLocalTimes(action.error.message)} />}
     </form>
   );
+}
+
+function withLocalTimes(message: string): string {
+  return message.replace(/\d{4}-\d\d-\d\dT[\d:.]+Z/g, (time) => timeText(time));
 }
 
 /** Says where history begins, and how to keep more of it. */

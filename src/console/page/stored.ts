@@ -2,7 +2,15 @@ import type { ShownAuthor } from '../../base/author-text.js';
 import { keyAfter } from '../../base/key-order.js';
 import type { Target } from '../../copy/undo/undo.js';
 import { endOfPrefix, type KeysPage, levelOf, type Row } from '../model/folders.js';
-import { fromBase64, keyOf, keyText, percentEncoded, toBase64 } from '../model/key-text.js';
+import {
+  fromBase64,
+  keyOf,
+  keyText,
+  percentEncoded,
+  searchFor,
+  toBase64,
+  typedKey,
+} from '../model/key-text.js';
 import type { LeasedKey } from '../model/locks.js';
 import { refusalOf } from '../model/refusal.js';
 import { type KeyRange, rangesWithin } from '../model/rights.js';
@@ -127,8 +135,9 @@ async function keysFrom(
 export async function* leasedKeys(
   ranges: readonly KeyRange[],
   signal: AbortSignal,
-): AsyncGenerator<readonly LeasedKey[]> {
+): AsyncGenerator<{ readonly keys: readonly LeasedKey[]; readonly searched: number }> {
   let at: number | undefined;
+  let searched = 0;
   for (const { from: first, to } of ranges) {
     const pageFrom = (from: Uint8Array): Promise<RangeJson> =>
       readRange({ from, to }, { limit: 10_000, keysOnly: true }, { at, signal });
@@ -139,11 +148,13 @@ export async function* leasedKeys(
       // The server reads the next page while this one is decoded. The caller may stop before it.
       next = page !== '' && last ? pageFrom(keyAfter(fromBase64(last.key))) : undefined;
       next?.catch(() => undefined);
-      yield entries.flatMap(({ key, createRevision, lease }) =>
+      searched += entries.length;
+      const keys = entries.flatMap(({ key, createRevision, lease }) =>
         lease
           ? { key: keyText(fromBase64(key)), createRevision: Number(createRevision), lease }
           : [],
       );
+      yield { keys, searched };
     }
   }
 }
@@ -211,16 +222,19 @@ export async function search(
 ): Promise<Found> {
   const rowsMax = rounds * searchRound.rows;
   const beginning = { from: new Uint8Array(0), limit: rowsMax + 1 };
-  const first = await keysFrom(rangesBelow(prefix + text, ranges), beginning, wanted);
+  const first = await keysFrom(
+    rangesBelow(prefix + typedKey(text, { hasEscapes: false }), ranges),
+    beginning,
+    wanted,
+  );
   const paths = new Map(first.keys.map((key, at) => [keyText(key), first.sizes?.[at]]));
-  const lowerText = text.toLowerCase();
+  const matches = searchFor(text);
   let from: Uint8Array | undefined = beginning.from;
   let searched = 0;
   while (from !== undefined && paths.size <= rowsMax && searched < rounds * searchRound.keys) {
     const page: KeysPage = await keysFrom(ranges, { from, limit: searchRound.page }, wanted);
     for (const [at, path] of page.keys.map(keyText).entries()) {
-      if (path.slice(prefix.length).toLowerCase().includes(lowerText))
-        paths.set(path, page.sizes?.[at]);
+      if (matches(path.slice(prefix.length))) paths.set(path, page.sizes?.[at]);
     }
     searched += page.keys.length;
     const last = page.keys.at(-1);
@@ -367,8 +381,8 @@ export async function create(
   // If this fails too, the lease expires.
   const revoke = () => ask(`/v1/leases/${lease.id}`, { method: 'DELETE' }).catch(() => undefined);
   const outcome = await changeIf(key, 0, { put }).catch(async (error: unknown) => {
-    // After any other error the key may exist, and would end with its lease.
-    if (Math.floor(refusalOf(error).status / 100) === 4) await revoke();
+    // If the key may exist, it would end with its lease.
+    if (!refusalOf(error).isOutcomeUnknown) await revoke();
     throw error;
   });
   if (outcome.type === 'changed') await revoke();

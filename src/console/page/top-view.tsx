@@ -61,7 +61,7 @@ function Report({ report }: { readonly report: TopReport }) {
         <b>{spentText(total.milliseconds)}</b>
       </p>
       {silent.map(({ process, why }) => (
-        <Alert key={process} text={`not counted: ${process}: ${why}`} />
+        <Alert key={process} text={`Not counted: ${process}: ${why}`} />
       ))}
       {clients.length > 0 && (
         <Table columns={['Client', ...columns]}>

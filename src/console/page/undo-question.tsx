@@ -27,7 +27,9 @@ export function UndoQuestion(props: Props) {
   const [applied, setApplied] = useState<Outcome & { readonly preview: Preview }>();
   const action = useAction();
   useUnsaved(action.isWaiting);
-  if (applied !== undefined) return <Result {...applied} keys={props.keys} action={action} />;
+  const again = (): void => action.run(async () => setApplied(undefined));
+  if (applied !== undefined)
+    return <Result {...applied} keys={props.keys} action={action} again={again} />;
   const apply = (preview: Preview): void =>
     action.run(() =>
       applyUndo(preview, props.readable, (outcome) => setApplied({ ...outcome, preview })),
@@ -80,10 +82,12 @@ function Choice({ keys, to, by: given, readable, close, action, apply }: ChoiceP
 }
 
 function Summary({ keys, preview }: { readonly keys: UndoKeys; readonly preview: Preview }) {
-  const { plan, past, kept, changedAgain, lastAuthors } = preview;
+  const { plan, past, kept, ofOthers, changedAgain, lastAuthors, by } = preview;
   return (
     <>
-      Restore <Selected keys={keys} /> to revision {numberText(past.revision)}
+      {by === undefined ? 'Restore ' : `Take back what ${by.join(' and ')} did to `}
+      <Selected keys={keys} /> {by === undefined ? 'to' : 'after'} revision{' '}
+      {numberText(past.revision)}
       {past.time !== undefined && ` of ${timeText(past.time)}`}? <b>{plan.summary}.</b>{' '}
       {plan.writes > 0 &&
         (lastAuthors === ''
@@ -94,6 +98,12 @@ function Summary({ keys, preview }: { readonly keys: UndoKeys; readonly preview:
       )}
       {kept > 0 &&
         `${countText(kept, 'key stays', 'keys stay')} because of a later change by others. `}
+      {ofOthers > 0 && (
+        <b>
+          {countText(ofOthers, 'key')} that only others have changed {ofOthers === 1 ? 'is' : 'are'}{' '}
+          not restored.{' '}
+        </b>
+      )}
       Keys that change from now on stay as they are.
     </>
   );
@@ -178,11 +188,12 @@ interface ResultProps extends Outcome {
   readonly keys: UndoKeys;
   readonly preview: Preview;
   readonly action: Action;
+  readonly again: () => void;
 }
 
-function Result({ keys, preview, restored, conflicts, notice, action }: ResultProps) {
-  const { plan, present } = preview;
-  const to = String(present.revision);
+function Result({ keys, preview, restored, conflicts, notice, action, again }: ResultProps) {
+  const { plan } = preview;
+  const mayHaveWritten = restored > 0 || action.error?.isOutcomeUnknown === true;
   const lines = conflicts
     .slice(0, linesMax)
     .map(({ key }) => ({ action: 'conflict', key: keyText(key), details: [] }));
@@ -193,18 +204,30 @@ function Result({ keys, preview, restored, conflicts, notice, action }: ResultPr
         {action.isWaiting ? ' so far: keep this page open. ' : '. '}
         {conflicts.length > 0 &&
           `${countText(conflicts.length, 'key')} changed since the preview and stayed. `}
-        {'changedAt' in keys ? (
-          'To revert this, undo the new change.'
-        ) : (
-          <>
-            To revert this, restore{' '}
-            <a href={linkTo('undo', { ...keys, to })}>revision {numberText(to)}</a>.
-          </>
-        )}
+        {mayHaveWritten && <Revert keys={keys} preview={preview} />}
       </p>
       {notice && !action.error && <Alert text={notice} />}
       <Lines lines={lines} />
       <ErrorNote error={action.error} />
+      {action.error && (
+        <button type="button" onClick={again}>
+          Compare again
+        </button>
+      )}
     </div>
+  );
+}
+
+function Revert({ keys, preview: { present, batches } }: Pick<ResultProps, 'keys' | 'preview'>) {
+  if ('changedAt' in keys && batches.length === 1) return <>To revert this, undo the new change.</>;
+  const selected = 'changedAt' in keys ? { prefix: keys.prefix } : keys;
+  return (
+    <>
+      To revert this, restore{' '}
+      <a href={linkTo('undo', { ...selected, to: String(present.revision) })}>
+        revision {numberText(present.revision)}
+      </a>
+      .
+    </>
   );
 }

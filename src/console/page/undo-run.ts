@@ -54,6 +54,8 @@ export interface Preview {
   readonly lastAuthors: string;
   /** Keys that the plan leaves alone, because others have changed them later. */
   readonly kept: number;
+  /** Keys that the plan leaves alone, because only others have changed them. */
+  readonly ofOthers: number;
   /** Keys of the plan that were changed after the revision that follows the past state. */
   readonly changedAgain: number;
   readonly notices: readonly string[];
@@ -136,7 +138,9 @@ export async function previewUndo(
   const authors = namesOf(prepared.changes?.authors ?? []);
   const planned = await planOf(prepared, command);
   const { preview: controllers } = await controllersOf(planned.plan, () => undefined);
-  return { ...planned, controllers, authors, by, notices: [...notices], command, keys };
+  const changed = by === undefined ? [] : [...(prepared.changes?.all() ?? [])];
+  const ofOthers = changed.filter(({ own }) => own === 0).length;
+  return { ...planned, ofOthers, controllers, authors, by, notices: [...notices], command, keys };
 }
 
 async function selectionOf(

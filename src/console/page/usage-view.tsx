@@ -6,7 +6,15 @@ import { bytesText, countText, numberText } from './numbers.js';
 import { Panel } from './panel.js';
 import { Table } from './parts.js';
 import { linkTo, place } from './place.js';
-import { type Limits, type Quota, quotasOf, type Size, type Usage, usageOf } from './usage.js';
+import {
+  type Limits,
+  type Measured,
+  type Quota,
+  quotasOf,
+  type Size,
+  type Usage,
+  usageOf,
+} from './usage.js';
 
 const refreshTicks = 3;
 
@@ -69,34 +77,39 @@ function Folders({ usage }: { readonly usage: Usage }) {
         ))}
         {rest('keys') > 0 && (
           <tr>
-            <td>(other keys)</td>
+            <td>
+              <a href={linkTo('keys', { prefix: usage.prefix })}>(other keys)</a>
+            </td>
             {cells({ keys: rest('keys'), bytes: rest('bytes') })}
           </tr>
         )}
       </Table>
       <p class="hint">
         Sizes count keys and their present values. History and the log take more space on the disk.
+        {[usage, ...rows].some(({ quotaState }) => quotaState === 'full') &&
+          ' A full quota has no room for another key of the average size.'}
       </p>
     </>
   );
 }
 
+const quotaTitles = { ok: 'Quota', near: 'Quota is nearly full', full: 'Quota is full' };
+
 function Fullness({
   size,
   limits: { maxKeys, maxBytes },
 }: {
-  readonly size: Size;
+  readonly size: Measured;
   readonly limits: Limits;
 }) {
-  const isFull =
-    size.keys >= Number(maxKeys ?? Infinity) || size.bytes >= Number(maxBytes ?? Infinity);
+  const state = size.quotaState ?? 'ok';
   const parts = [
     maxKeys && `${numberText(size.keys)} of ${countText(Number(maxKeys), 'key')}`,
     maxBytes && `${bytesText(size.bytes)} of ${bytesText(Number(maxBytes))}`,
   ];
   return (
-    <small class={isFull ? 'quota full' : 'quota'}>
-      {isFull ? 'Quota is full' : 'Quota'}: {parts.filter(Boolean).join(', ')}
+    <small class={`quota ${state}`}>
+      {quotaTitles[state]}: {parts.filter(Boolean).join(', ')}
     </small>
   );
 }
@@ -135,7 +148,7 @@ function QuotaRow({ quota }: { readonly quota: Quota }) {
       </td>
       <td>
         <code>{fullest?.name ?? 'no folder yet'}</code>
-        <Fullness size={fullest ?? { keys: 0, bytes: 0 }} limits={quota} />
+        <Fullness size={fullest ?? { keys: 0, bytes: 0, quotaState: null }} limits={quota} />
       </td>
     </tr>
   );

@@ -7,6 +7,8 @@ import { local, rangeQuery, rangesBelow } from './stored.js';
 
 /* The sizes of prefixes, and their quotas, as the servers count them. */
 
+type QuotaState = 'ok' | 'near' | 'full';
+
 export interface Limits {
   readonly maxKeys: string | null;
   readonly maxBytes: string | null;
@@ -14,14 +16,19 @@ export interface Limits {
 
 export type Size = Readonly<Record<'keys' | 'bytes', number>>;
 
-export interface UsageRow extends Size {
+/** Null: no quota limits these keys. */
+export interface Measured extends Size {
+  readonly quotaState: QuotaState | null;
+}
+
+export interface UsageRow extends Measured {
   readonly name: string;
   /** Undefined: the row is a range of keys that is no prefix. */
   readonly prefix: string | undefined;
   readonly quota: Limits | null;
 }
 
-export interface Usage extends Size {
+export interface Usage extends Measured {
   readonly prefix: string;
   readonly quota: Limits | null;
   /** Largest first. They need not add up to the whole. */
@@ -33,6 +40,7 @@ interface FolderJson {
   readonly keys: string;
   readonly bytes: string;
   readonly quota?: Limits | null;
+  readonly quotaState?: QuotaState | null;
 }
 
 const rowsMax = 50;
@@ -87,7 +95,7 @@ async function ofRanges(
   }
   const sum = (of: keyof Size): number => rows.reduce((total, row) => total + row[of], 0);
   rows.sort((a, b) => b.bytes - a.bytes);
-  return { prefix, keys: sum('keys'), bytes: sum('bytes'), quota: null, rows };
+  return { prefix, keys: sum('keys'), bytes: sum('bytes'), quota: null, quotaState: null, rows };
 }
 
 /** The prefix whose keys are exactly those of the range. */
@@ -95,8 +103,8 @@ function prefixOf({ from, to }: KeyRange): string | undefined {
   return compareKeys(to, endOfPrefix(from)) === 0 ? keyText(from) : undefined;
 }
 
-function sizeOf({ keys, bytes }: Pick<FolderJson, 'keys' | 'bytes'>): Size {
-  return { keys: Number(keys), bytes: Number(bytes) };
+function sizeOf({ keys, bytes, quotaState = null }: Omit<FolderJson, 'prefix'>): Measured {
+  return { keys: Number(keys), bytes: Number(bytes), quotaState };
 }
 
 function rowOf(folder: FolderJson): UsageRow {

@@ -5,36 +5,30 @@ import { numberText } from './numbers.js';
 import { ErrorNote } from './panel.js';
 import { Question } from './parts.js';
 import { linkTo } from './place.js';
+import type { Stored } from './stored.js';
+import { mayDiscard } from './unsaved.js';
 import { Diff, DownloadButton, UploadButton, Value } from './value-view.js';
 
 /** The present value of a key, with the buttons that change it. */
 export function ValueEditor(props: EditingOptions) {
   const { name, stored } = props;
   const editing = useEditing(props);
-  const { value, isChanged, isBehind, action, conflict, done } = editing;
+  const { value, isChanged, isBehind, isRefused, action, done } = editing;
   const [isReviewed, setReviewed] = useState(false);
   /** The revision that the user is asked to delete. */
   const [doomed, setDoomed] = useState<number>();
-  if (conflict !== undefined) return <Conflict editing={editing} {...conflict} />;
   return (
     <div class="editor">
       {stored === undefined && <p class="hint">There is no such key now. Saving creates it.</p>}
       <Value value={value} onChange={editing.write} onSave={editing.save} />
-      {isBehind && (
-        <>
-          <p class="note">
-            Another client has {stored ? 'changed' : 'deleted'} this key since you began.
-          </p>
-          {stored && <AgainstTheirs theirs={stored.value} yours={value} />}
-        </>
-      )}
+      {(isBehind || isRefused) && <Conflict editing={editing} theirs={stored} />}
       <ErrorNote error={action.error} />
       <div class="buttons">
         <button
           type="button"
           class="main"
           title="Ctrl+Enter"
-          disabled={!isChanged || action.isWaiting}
+          disabled={!isChanged || action.isWaiting || isRefused}
           onClick={editing.save}
         >
           Save
@@ -111,54 +105,43 @@ export function FormatButton({
   );
 }
 
-/** Another client was faster: shows both values, and lets the user decide. */
+/** Another client has changed the key. The editor above stays open, so that the user can merge the two values. */
 function Conflict({
   editing,
-  seen,
   theirs,
-}: NonNullable<Editing['conflict']> & { readonly editing: Editing }) {
-  const what =
-    theirs === undefined
-      ? 'deleted this key'
-      : `${seen === 0 ? 'created' : 'changed'} this key at revision ${numberText(theirs.revision)}`;
-  const since = seen === 0 ? 'while you wrote' : `after you had read revision ${numberText(seen)}`;
+}: {
+  readonly editing: Editing;
+  readonly theirs: Stored | undefined;
+}) {
   return (
     <section class="conflict">
       <p role="alert">
-        <b>Another client was faster.</b> It {what}, {since}. Your value is not stored.
+        {editing.isRefused && <b>Another client was faster: your value is not stored. </b>}
+        Another client has {theirs ? 'changed' : 'deleted'} this key since you began
+        {theirs && `, last in revision ${numberText(theirs.revision)}`}. You can go on editing
+        above.
       </p>
-      <ErrorNote error={editing.action.error} />
-      <div class="both">
-        <figure>
-          <figcaption>Stored now</figcaption>
-          {theirs ? <Value label="Stored now" value={theirs.value} /> : <p>No such key</p>}
-          <button type="button" onClick={editing.discard}>
-            Keep theirs
-          </button>
-        </figure>
-        <figure>
-          <figcaption>Yours</figcaption>
-          <Value label="Yours" value={editing.value} />
-          <button
-            type="button"
-            class="main"
-            disabled={editing.action.isWaiting}
-            onClick={editing.insist}
-          >
-            Store mine
-          </button>
-        </figure>
+      {theirs && (
+        <>
+          <p class="hint">Stored now:</p>
+          <Value label="Stored now" value={theirs.value} />
+          <p class="hint">Storing your value would make these changes to theirs:</p>
+          <Diff before={theirs.value} after={editing.value} />
+        </>
+      )}
+      <div class="buttons">
+        <button type="button" onClick={() => mayDiscard() && editing.discard()}>
+          Keep theirs
+        </button>
+        <button
+          type="button"
+          class="main"
+          disabled={editing.action.isWaiting}
+          onClick={editing.insist}
+        >
+          Store mine
+        </button>
       </div>
-      {theirs && <AgainstTheirs theirs={theirs.value} yours={editing.value} />}
     </section>
-  );
-}
-
-function AgainstTheirs({ theirs, yours }: Readonly<Record<'theirs' | 'yours', Uint8Array>>) {
-  return (
-    <div class="editor">
-      <p class="hint">Storing your value would make these changes to theirs:</p>
-      <Diff before={theirs} after={yours} />
-    </div>
   );
 }

@@ -174,6 +174,26 @@ export function Diff({ before, after }: Readonly<Record<'before' | 'after', Uint
   );
 }
 
+/** Undefined: the key did not exist. */
+export function Values({
+  before,
+  after,
+}: Readonly<Record<'before' | 'after', Uint8Array | undefined>>) {
+  if (before && after) return <Diff before={before} after={after} />;
+  const only = before ?? after;
+  if (only === undefined) return <p class="note">The key existed in neither state.</p>;
+  return (
+    <>
+      <p class="hint">
+        {before
+          ? 'The key was deleted. It had this value.'
+          : 'The key was created with this value.'}
+      </p>
+      <Value value={only} />
+    </>
+  );
+}
+
 export function DownloadButton({
   name,
   value,

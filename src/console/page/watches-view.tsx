@@ -7,6 +7,7 @@ import { Panel } from './panel.js';
 import { Table } from './parts.js';
 import { linkTo } from './place.js';
 import { ask } from './request.js';
+import { ServerLinks } from './server-links.js';
 
 /** The open watches of this server, by the keys that they watch. */
 export function WatchesView() {
@@ -14,6 +15,7 @@ export function WatchesView() {
   return (
     <section class="stack watches">
       <h2>Open watches</h2>
+      <ServerLinks view="watches" />
       <Panel of={asked}>{(list) => <Watches list={list} />}</Panel>
     </section>
   );

@@ -6,9 +6,10 @@ import { KeyField, keyIn } from './key-field.js';
 import { tick } from './live.js';
 import { bytesText, clockText } from './numbers.js';
 import { ErrorNote, Panel } from './panel.js';
-import { Question } from './parts.js';
-import { go, linkTo, place } from './place.js';
+import { Facts, Question, Time } from './parts.js';
+import { go, linkTo, place, revisionIn } from './place.js';
 import { ask } from './request.js';
+import { ServerLinks } from './server-links.js';
 import { type Stored, store } from './stored.js';
 import { useUnsaved } from './unsaved.js';
 import { WayDrawing } from './way-drawing.js';
@@ -103,7 +104,8 @@ function TraceForm() {
       class="fields"
       onSubmit={(event) => {
         event.preventDefault();
-        go('writes', { trace: String(new FormData(event.currentTarget).get('trace')).trim() });
+        const typed = String(new FormData(event.currentTarget).get('trace')).trim();
+        go('writes', { trace: String(revisionIn(typed) ?? typed) });
       }}
     >
       <label>
@@ -157,6 +159,12 @@ function FoundWay({ trace }: { readonly trace: string }) {
         ) : (
           <section class="panel stack">
             <WayDrawing way={way} />
+            <Facts
+              of={{
+                Time: <Time at={new Date(way.startUs / 1_000).toJSON()} />,
+                Trace: <code>{way.traceId}</code>,
+              }}
+            />
             {way.error !== '' && <p class="note bad">{way.error}</p>}
             {!way.isWhole && (way.error === '' || silent.length > 0) && (
               <p class="note">
@@ -179,6 +187,7 @@ function Noted() {
   return (
     <section>
       <h2>Slow and failed</h2>
+      <ServerLinks view="writes" />
       <Panel of={asked}>{({ spans }) => <NotedSpans spans={spans} />}</Panel>
     </section>
   );
@@ -200,7 +209,10 @@ function NotedSpans({ spans }: Pick<TraceJson, 'spans'>) {
           <time>{clockText(span.startUs / 1_000)}</time>
           <span class="verb">{span.name.replace(/.*\//, '')}</span>
           <span class="took">{timeText(span.endUs - span.startUs)}</span>
-          <span class="why">{span.error}</span>
+          <span class="why">
+            <small>{senderText(span)}</small>
+            {span.error}
+          </span>
           <a
             href={linkTo('writes', { trace: span.traceId })}
             aria-label={`Follow the request at ${clockText(span.startUs / 1_000)}`}
@@ -211,4 +223,11 @@ function NotedSpans({ spans }: Pick<TraceJson, 'spans'>) {
       ))}
     </ul>
   );
+}
+
+function senderText({ attributes = {} }: TraceSpan): string {
+  const [address, prefix] = [attributes['client.address'], attributes['keychaindb.prefix']];
+  const user = attributes['user.name'] ?? attributes['keychaindb.certificate'];
+  const client = [user, address].filter(Boolean).join(' at ');
+  return [client, prefix && `below ${prefix}`].filter(Boolean).join(', ');
 }

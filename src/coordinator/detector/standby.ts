@@ -11,7 +11,7 @@ export function lengthOf(view: View): number {
 
 /** V4: for people, why a spare has no place. */
 export function outsideZones({ zones }: View): string {
-  return `a spare, and the chain stays in ${zones?.names.join(', ')} (\`chain zones\`)`;
+  return `a spare, and the chain stays in ${zones?.names.join(', ')} (\`keychaindb chain zones\`)`;
 }
 
 /**

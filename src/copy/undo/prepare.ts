@@ -161,6 +161,10 @@ async function changesBy(
   );
   if (unmatched.size === 0) return changes;
   const all = [...changes.all()];
+  if (all.length > 0 && changes.authors.every((author) => author === undefined)) {
+    const message = `no change since revision ${period.after} shows its author: choosing by author needs the role root, and servers that record authors`;
+    throw new KeychainError('CONDITION_FAILED', message);
+  }
   const others = all.length === 0 ? '' : `; the last changes are by ${summaryOf(all)}`;
   const message = `no change since revision ${period.after} is by ${[...unmatched].join(' or ')}${others}`;
   if (by.every((name) => unmatched.has(name))) throw new KeychainError('CONDITION_FAILED', message);

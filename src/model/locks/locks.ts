@@ -88,9 +88,18 @@ export class Locks implements LockClient {
     const { store } = this.#options;
     const of = `the barrier ${textOf(name)}`;
     wholeOf(count, 'count');
-    const { session, result: round } = await this.#enter(name, '', of, options, (place, signal) =>
+    // Nothing else records the count, and the console needs it to tell a barrier from a lock.
+    const value = `barrier:${count}`;
+    const {
+      session,
+      place,
+      result: round,
+    } = await this.#enter(name, value, of, options, (place, signal) =>
       untilComplete(store, place, count, signal),
     );
+    // Only the console reads this, so the caller does not wait for it.
+    proclaim(store, place, `${value}:passed`).catch(() => undefined);
+
     return {
       signal: session.signal,
       leave: async (limits: WaitOptions = {}) => {

@@ -112,3 +112,6 @@ export function validateRequestId(request: RequestId | undefined): KeychainError
 
 /** A write with a larger value takes turns with the costly operations (proxy/fair-queue.ts). */
 export const cheapBytesMax = 32 << 10;
+
+/** From this share of a limit on, `status` and the console warn. */
+export const nearShare = 0.8;

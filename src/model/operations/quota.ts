@@ -2,6 +2,7 @@ import { toMapKey } from '../../base/bytes.js';
 import type { Quota } from '../../gen/keychaindb/v1/auth.js';
 import type { Users } from '../auth/users.js';
 import type { Size } from './key-state.js';
+import { nearShare } from './limits.js';
 
 /* Which quotas limit a key (Q1). Prefixes are names, as `toMapKey` gives them. */
 
@@ -95,6 +96,16 @@ export function fullnessOf(
   { maxKeys = Infinity, maxBytes = Infinity }: Quota,
 ): number {
   return Math.max(keys / maxKeys, bytes / maxBytes);
+}
+
+export type QuotaState = 'ok' | 'near' | 'full';
+
+/** A limit of bytes is hardly ever met exactly. So a quota is full when another key of the average size would not fit. */
+export function quotaStateOf(size: Size, quota: Quota): QuotaState {
+  const { keys, bytes } = size;
+  const withAnother = { keys: keys + 1, bytes: bytes + bytes / Math.max(1, keys) };
+  if (fullnessOf(withAnother, quota) > 1) return 'full';
+  return fullnessOf(size, quota) >= nearShare ? 'near' : 'ok';
 }
 
 /** The used share of a quota as anybody may see it, in steps of 5 %. */
