@@ -40,8 +40,15 @@ export const groups: Readonly<Record<string, readonly string[]>> = {
     'syncs',
     'work',
   ],
-  simulator: ['sim/seeds', 'sim/failover', 'sim/bad-links', 'sim/layouts', 'sim/etcd-streams'],
-  lab: ['lost-write', 'faults-and-loads'],
+  simulator: [
+    'sim/seeds',
+    'sim/failover',
+    'sim/bad-links',
+    'sim/layouts',
+    'sim/long-copies',
+    'sim/etcd-streams',
+  ],
+  lab: ['short-rounds', 'lost-write', 'faults-and-loads'],
   storage: [
     'blob-files',
     'compare',

@@ -2,6 +2,7 @@
 import { execFile, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import type { Test } from 'tap';
 import { Network } from '../../tools/lab/processes/network.js';
 import { needs } from './programs.js';
 import { seed } from './seed.js';
@@ -73,3 +74,17 @@ export function shortRoundLine(name: Selection, first: number): string {
 }
 
 export const selections = Object.keys(shortRounds) as readonly Selection[];
+
+/** The others take too long for the gate. */
+export const selectionsOfGate: readonly Selection[] = ['chaos', 'days'];
+
+export function testShortRound(t: Pick<Test, 'test'>, name: Selection): void {
+  const options = { skip: shortRounds[name].skip, timeout: 900_000 };
+  t.test(`a short round of ${name} loses nothing, and recovers`, options, async (t) => {
+    const { code, output } = await runShortRound(name);
+    t.equal(code, 0, 'the command passes', { output });
+    t.match(output, /: ok \(.*\b[1-9]\d* writes, /, 'it has checked some writes');
+    for (const row of shortRounds[name].starts)
+      t.match(output, new RegExp(`(== |under )${row}[,:]`), `it has started ${row}`);
+  });
+}

@@ -2,7 +2,6 @@ import t from 'tap';
 import { servingOf } from '../../../src/model/view.js';
 import { Core } from '../../../tools/lab/sim/core.js';
 import { isComplete } from '../../../tools/lab/sim/founding.js';
-import { copyCauses, copyEvents, strikeDuringCopy } from '../../../tools/lab/sim/long-copy.js';
 import { snapshotOf } from '../../../tools/lab/sim/reverts.js';
 import { Script } from '../../../tools/lab/sim/script.js';
 
@@ -41,19 +40,6 @@ for (const [name, options] of Object.entries(topologies)) {
     await cluster.finish();
     t.ok(cluster.coverage.met.has('disk forgot'));
   });
-}
-
-for (const cause of copyCauses) {
-  for (const event of copyEvents) {
-    t.test(`a server is ${cause} and copies slowly, and another ${event}`, async (t) => {
-      const cluster = new Script(2);
-      await cluster.begin();
-      await cluster.written(100);
-      await strikeDuringCopy(cluster, cluster.random, cause, event);
-      t.ok(cluster.coverage.met.has('written beside a long copy'));
-      await cluster.finish(Core.all(cluster));
-    });
-  }
 }
 
 t.test('the machine that replaces one of five votes without a restart', async (t) => {

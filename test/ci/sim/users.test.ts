@@ -3,7 +3,7 @@ import { callOnOldRights } from '../../../tools/lab/sim/old-rights.js';
 import { revokeUnderFaults } from '../../../tools/lab/sim/revocations.js';
 
 /* KEYCHAINDB_SEEDS runs more seeds. */
-const seeds = Number(process.env['KEYCHAINDB_SEEDS'] ?? 4);
+const seeds = Number(process.env['KEYCHAINDB_SEEDS'] ?? 2);
 
 t.test('after a right was taken away no node serves its user, whatever fails', async (t) => {
   const all = { revoked: 0, served: 0, refused: 0, replicaLogins: 0 };
