@@ -79,13 +79,15 @@ t.test('a full collection that we start keeps optimized code, and takes no memor
       }).observe({ entryTypes: ['gc'] });
       startFullCollection();
     });
+    // The allocations above may have started a collection, which would pass for ours.
+    gc();
     await fullCollection();
     %PrepareFunctionForOptimization(step); %PrepareFunctionForOptimization(Turn); step(1); step(2);
     %OptimizeFunctionOnNextCall(step); step(3);
     const [status, peakKb] = [%GetOptimizationStatus(step), process.resourceUsage().maxRSS];
     await fullCollection();
     console.log(status === %GetOptimizationStatus(step), process.resourceUsage().maxRSS - peakKb < 32_000);`;
-  const flags = ['--allow-natives-syntax', '--input-type=module'];
+  const flags = ['--allow-natives-syntax', '--expose-gc', '--input-type=module'];
   const output = execFileSync(process.execPath, [...flags, '-e', script], { timeout: 20_000 });
   t.equal(String(output).trim(), 'true true');
 });

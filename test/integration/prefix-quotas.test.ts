@@ -61,9 +61,10 @@ t.test('HTTP shows exact usage with each quota, and changes quotas', async (t) =
     keys: '8',
     bytes: '1162',
     quota: null,
+    quotaState: null,
     folders: [
-      { prefix: btoa('r/pods/'), keys: '1', bytes: '1024', quota: own },
-      { prefix: btoa('r/a/'), keys: '3', bytes: '60', quota: each },
+      { prefix: btoa('r/pods/'), keys: '1', bytes: '1024', quota: own, quotaState: 'ok' },
+      { prefix: btoa('r/a/'), keys: '3', bytes: '60', quota: each, quotaState: 'ok' },
     ],
     folderCount: '4',
     direct: { keys: '1', bytes: '18' },
@@ -75,14 +76,22 @@ t.test('HTTP shows exact usage with each quota, and changes quotas', async (t) =
   });
   await lab.json(server, '/v1/quotas', { prefix: 'r/x', maxKeys: '1' });
   t.strictSame((await lab.json(server, '/v1/quotas?limit=1'))['quotas'], [
-    { ...each, usage: [{ prefix: btoa('r/a/'), keys: '3', bytes: '60' }], folderCount: '3' },
-    { ...own, usage: [{ prefix: own.prefix, keys: '1', bytes: '1024' }], folderCount: '0' },
+    {
+      ...each,
+      usage: [{ prefix: btoa('r/a/'), keys: '3', bytes: '60', quotaState: 'ok' }],
+      folderCount: '3',
+    },
+    {
+      ...own,
+      usage: [{ prefix: own.prefix, keys: '1', bytes: '1024', quotaState: 'ok' }],
+      folderCount: '0',
+    },
     {
       prefix: btoa('r/x'),
       each: false,
       maxKeys: '1',
       maxBytes: null,
-      usage: [{ prefix: btoa('r/x'), keys: '1', bytes: '18' }],
+      usage: [{ prefix: btoa('r/x'), keys: '1', bytes: '18', quotaState: 'full' }],
       folderCount: '0',
     },
   ]);

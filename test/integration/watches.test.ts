@@ -151,8 +151,24 @@ t.test('the open watches are listed by their keys', async (t) => {
       .filter(({ from }) => atob(from).startsWith('listed'))
       .map((each) => ({ ...each, clients: each.clients.length })),
     [
-      { type: 'prefix', from: btoa('listed/'), to: '', watches: 2, paused: 0, clients: 2 },
-      { type: 'range', from: btoa('listed'), to: btoa('m'), watches: 1, paused: 0, clients: 1 },
+      {
+        type: 'prefix',
+        from: btoa('listed/'),
+        to: '',
+        watches: 2,
+        paused: 0,
+        forDeletions: 0,
+        clients: 2,
+      },
+      {
+        type: 'range',
+        from: btoa('listed'),
+        to: btoa('m'),
+        watches: 1,
+        paused: 0,
+        forDeletions: 0,
+        clients: 1,
+      },
     ],
   );
 });

@@ -2,7 +2,9 @@
  * Faults of the network that last. Each hits one server, and the others must serve meanwhile. An event is named like `loss-20@head`.
  * etcd has no chain: there, the head is the leader, and middle and tail are followers.
  */
+
 import { setTimeout } from 'node:timers/promises';
+import type { Problem } from '../../../../src/api/status/problems.js';
 import type { StatusReport } from '../../../../src/api/status/report.js';
 import { membersOf } from '../../processes/members.js';
 import type { Network, Packets, Pair } from '../../processes/network.js';
@@ -161,8 +163,13 @@ export async function expectHealing(
   }
   await run.healthy();
   if (run.lab.product === 'keychaindb') {
-    const isHealthy = async (): Promise<boolean> =>
-      (await run.lab.json<StatusReport>(id, '/v1/status')).healthy === true;
+    // `status` names a link that has flapped for 30 detection times more. A run without limits does not wait that out.
+    const isMemory = ({ message }: Problem): boolean =>
+      run.settings.limits === false && message.includes('flaps');
+    const isHealthy = async (): Promise<boolean> => {
+      const { healthy, problems } = await run.lab.json<StatusReport>(id, '/v1/status');
+      return healthy || (problems.length > 0 && problems.every(isMemory));
+    };
     await run.eventually('status says healthy', isHealthy);
   }
   if (promptPercent === undefined) return;
