@@ -224,6 +224,7 @@ export function authMethods(operations: Operations): AuthClient {
       ),
     enable: (options) => change({ $case: 'enable', value: { tokenKey: noBytes } }, options),
     disable: (options) => change({ $case: 'disable', value: {} }, options),
+    rotate: (options) => change({ $case: 'rotate', value: { tokenKey: noBytes } }, options),
     addUser(name, text, options) {
       const password = text === undefined ? undefined : { text, hash: undefined };
       return change({ $case: 'addUser', value: { name, password } }, options);

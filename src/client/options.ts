@@ -164,6 +164,7 @@ export const authSignatures: Signatures<AuthClient> = {
   save: call([], ...ofRead),
   enable: call([]),
   disable: call([]),
+  rotate: call([]),
   addUser: call(['user', 'password']),
   removeUser: call(['user']),
   setPassword: call(['user', 'password']),

@@ -29,6 +29,7 @@ export function authChangeOf(body: AuthChangeJson): UsersChange {
     return { $case: 'revokePermission', value: { role, ...rangeIn(keys) } };
   }
   if (body.enable) return { $case: 'enable', value: { tokenKey: new Uint8Array(0) } };
+  if (body.rotate) return { $case: 'rotate', value: { tokenKey: new Uint8Array(0) } };
   if (body.disable) return { $case: 'disable', value: {} };
   throw new KeychainError('INTERNAL', `the change ${Object.keys(body)} has no reader`);
 }

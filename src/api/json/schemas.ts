@@ -127,6 +127,7 @@ export const AuthChange = partial(
     revokePermission: closed({ role: text, access: optional(text), ...permitted }),
     enable: closed({}),
     disable: closed({}),
+    rotate: closed({}),
   },
   { $id: 'AuthChange', ...exactlyOne },
 );

@@ -83,6 +83,9 @@ function decide(state: Users, change: UsersChange): Changed | KeychainError {
       return enable(state, change.value.tokenKey);
     case 'disable':
       return { enabled: false };
+    case 'rotate':
+      if (enabled) return { tokenKey: change.value.tokenKey };
+      return new KeychainError('AUTH_OFF', 'authentication is off, so there is no token to end');
   }
 }
 

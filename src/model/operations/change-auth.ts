@@ -61,7 +61,8 @@ function withoutChance(change: Change | undefined): Change | undefined {
     case 'setPassword':
       return { $case: change.$case, value: { ...change.value, password: undefined } };
     case 'enable':
-      return { $case: 'enable', value: { tokenKey: noBytes } };
+    case 'rotate':
+      return { $case: change.$case, value: { tokenKey: noBytes } };
     default:
       return change;
   }
@@ -90,6 +91,7 @@ function faultIn(change: Change | undefined, limits: OperationLimits): KeychainE
     case 'revokePermission':
       return nameFault(change.value.role, 'role') ?? rangeFault(change.value, limits);
     case 'enable':
+    case 'rotate':
       if (change.value.tokenKey.byteLength === tokenKeyBytes) return undefined;
       return badRequest('token_key', `a proxy adds ${tokenKeyBytes} random bytes: ask a proxy`);
     case 'disable':

@@ -37,7 +37,8 @@ export function hasSecret(asked: Asked | undefined): boolean {
   if (asked?.$case === 'login') return asked.value.certified !== true;
   if (asked?.$case !== 'changeAuth') return false;
   const change = asked.value.change?.change;
-  if (change?.$case === 'enable') return change.value.tokenKey.byteLength === 0;
+  if (change?.$case === 'enable' || change?.$case === 'rotate')
+    return change.value.tokenKey.byteLength === 0;
   return newPasswordIn(change) !== undefined;
 }
 
@@ -177,8 +178,8 @@ export class Secrets {
 
   async #hidden({ source, until }: Given, change: UsersChange): Promise<UsersChange> {
     const { random } = this.#options;
-    if (change.$case === 'enable') {
-      return { $case: 'enable', value: { tokenKey: random.bytes(tokenKeyBytes) } };
+    if (change.$case === 'enable' || change.$case === 'rotate') {
+      return { $case: change.$case, value: { tokenKey: random.bytes(tokenKeyBytes) } };
     }
     if (change.$case !== 'addUser' && change.$case !== 'setPassword') return change;
     const { name, password: { text } = { text: '' } } = change.value;

@@ -460,7 +460,8 @@ export class ResumingWatches implements Watching {
     watch.isRenewing = true;
     try {
       if (watch.login === undefined || watch.earlyRefusals === earlyRefusalsMax) throw refusal;
-      if (isEarly && refusal.reason === 'TOKEN_REVOKED') await pause(clock, revokedPauseMs);
+      if (isEarly && /^TOKEN_(REVOKED|INVALID)$/.test(refusal.reason))
+        await pause(clock, revokedPauseMs);
       await watch.login.renewToken(refusal, watch.token, () => this.#watches.has(watch));
     } catch (thrown) {
       if (this.#watches.delete(watch)) watch.reader.refuse(KeychainError.from(thrown));

@@ -184,6 +184,9 @@ export interface AuthChange {
     | { readonly $case: "revokePermission"; readonly value: RevokePermission }
     | { readonly $case: "enable"; readonly value: EnableAuth }
     | { readonly $case: "disable"; readonly value: DisableAuth }
+    | //
+    /** Replaces the key that signs tokens, and so ends all of them. */
+    { readonly $case: "rotate"; readonly value: EnableAuth }
     | undefined;
 }
 
@@ -1310,6 +1313,9 @@ export const AuthChange: MessageFns<AuthChange> = {
       case "disable":
         DisableAuth.encode(message.change.value, writer.fork(90)).join();
         break;
+      case "rotate":
+        EnableAuth.encode(message.change.value, writer.fork(98)).join();
+        break;
     }
     return writer;
   },
@@ -1413,6 +1419,14 @@ export const AuthChange: MessageFns<AuthChange> = {
             }
 
             message.change = { $case: "disable", value: DisableAuth.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.change = { $case: "rotate", value: EnableAuth.decode(reader, reader.uint32()) };
             continue;
           }
         }
