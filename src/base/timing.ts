@@ -69,3 +69,6 @@ export function patienceMs(limitMs: number, lateMs: number, mostMs = patienceMsM
  * wait is not reported as a mistake of the operator.
  */
 export const settlingMs = 60_000;
+
+/** Milliseconds by which an archive may lack writes before it counts as behind. */
+export const archiveLagMsMax = 60_000;

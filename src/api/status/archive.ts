@@ -1,3 +1,4 @@
+import { archiveLagMsMax } from '../../base/timing.js';
 import type { ArchivePoint, TimelineSummary } from '../../gen/keychaindb/v1/archive.js';
 import { type ArchiveVitals, MemberState } from '../../gen/keychaindb/v1/coordinator.js';
 import { holdsPlace } from '../../model/view.js';
@@ -19,8 +20,6 @@ export interface ArchiveReport {
   /** Why the last attempt has failed; '' if it has succeeded. */
   readonly error: string;
 }
-
-const lagMsMax = 60_000;
 
 function placed({ participants }: Situation): Situation['participants'] {
   return participants.filter(({ member }) => holdsPlace(member));
@@ -110,7 +109,7 @@ function shippingProblems(situation: Situation): readonly Problem[] {
 
 function lagProblems(report: ArchiveReport): readonly Problem[] {
   const id = report.shipper;
-  if (report.lagMs === null || report.lagMs <= lagMsMax) return [];
+  if (report.lagMs === null || report.lagMs <= archiveLagMsMax) return [];
   const what = report.revision === null ? 'was not read back in' : 'lacks the writes of';
   const message = `the archive ${what} the last ${Math.round(report.lagMs / 1_000)} s`;
   const remedy = report.error || `check how fast ${id} can write to ${report.url}`;

@@ -2,8 +2,10 @@ import { snapshotMsMax } from '../../api/archive-relay.js';
 import { type PointReport, pointReport, timelineReport } from '../../api/status/archive.js';
 import { leaveDamage } from '../../base/errors.js';
 import { exitCodes } from '../../base/exit-codes.js';
+import { numberText } from '../../base/number-text.js';
 import { plain, say } from '../../base/terminal-text.js';
 import { type Archive, readerOutageMs } from '../../copy/archive/archive.js';
+import { compareWithCluster, type Drill, restoreInMemory } from '../../copy/archive/drill.js';
 import { keyUsesOf } from '../../copy/archive/key-uses.js';
 import { pointText } from '../../copy/archive/layout.js';
 import { listTimelines, originText, timelinesNamed } from '../../copy/archive/locate.js';
@@ -20,7 +22,13 @@ import { archiveReadFlags } from '../flags/archive-flags.js';
 import { command, type Exit, type FlagsOf, group } from '../flags/command.js';
 import { durationTo, wholeNumber, zonedTime } from '../flags/parsers.js';
 import { print, table } from '../terminal/output.js';
-import { clientCommand, connectorOf, outputFlags } from './client-command.js';
+import {
+  clientCommand,
+  clientFlags,
+  connectorAs,
+  connectorOf,
+  outputFlags,
+} from './client-command.js';
 import {
   type Bar,
   failedCheck,
@@ -30,7 +38,7 @@ import {
   sayRestored,
 } from './snapshot-verbs.js';
 
-/* `keychaindb archive …`: the continuous backup (docs/backup.md). Only `snapshot` needs a server. */
+/* `keychaindb archive …`: the continuous backup (docs/backup.md). Only `snapshot` and `verify --compare` need a server. */
 
 const args = { '<url>': { help: 'The archive is a folder, or s3://BUCKET/PATH.' } } as const;
 
@@ -58,14 +66,23 @@ const status = command('status', {
 });
 
 const verify = command('verify', {
-  help: 'Check every object of an archive.',
-  examples: ['archive verify s3://backups/prod --archive-key-file archive.key'],
+  help: 'Check every object of an archive, and build its newest state.',
+  examples: ['archive verify s3://backups/prod --archive-key-file archive.key --compare'],
   args,
-  flags: { ...archiveReadFlags, ...outputFlags },
+  flags: {
+    '--compare': {
+      help: 'Also compare that state with the cluster at --endpoints, key by key.',
+    },
+    ...archiveReadFlags,
+    ...clientFlags,
+  },
   run: ({ url }, flags) =>
     reading(url, flags, async (archive, bar) => {
       const timelines = timelinesNamed(await listTimelines(archive), flags.timeline);
       await checkKey(timelines);
+      // A wrong password must not wait for the end of a long check.
+      await using cluster = flags.compare ? (await connectorAs(flags))() : undefined;
+      await cluster?.auth.status();
       const checks = timelines.map((timeline) => new Verification(timeline));
       for (const check of checks) {
         await check.checkSnapshots(bar('snapshot pieces checked'));
@@ -74,16 +91,38 @@ const verify = command('verify', {
       const damage = checks.flatMap((check) => check.damage);
       const objects = checks.reduce((sum, check) => sum + check.objects, 0);
       say(`${objects} objects checked: ${damage.length === 0 ? 'no' : 'found'} damage`);
+      const drill = await (cluster
+        ? compareWithCluster(timelines, cluster)
+        : restoreInMemory(timelines.at(-1) as Timeline));
+      sayDrill(drill);
+      const { state, failure, lagMs = null } = drill;
       const json = {
         objects,
         damage,
         timelines: timelines.map(({ summary }) => timelineReport(summary)),
+        restored: state ? { ...state, time: new Date(state.time).toJSON() } : null,
+        lagMs,
+        failure: failure ?? null,
       };
-      const lines = [statusTable(timelines), ...damage.map((text) => `damage: ${plain(text)}`)];
+      const lines = [
+        statusTable(timelines),
+        ...damage.map((text) => `damage: ${plain(text)}`),
+        ...(failure === undefined ? [] : [`failed: ${plain(failure)}`]),
+      ];
       print(flags.output === 'json' ? JSON.stringify(json) : lines.join('\n'));
-      return damage.length === 0 ? exitCodes.ok : exitCodes.unhealthy;
+      return damage.length === 0 && failure === undefined ? exitCodes.ok : exitCodes.unhealthy;
     }),
 });
+
+function sayDrill({ state, failure, lagMs }: Drill): void {
+  if (state === undefined) return;
+  const counts = `keys: ${numberText(state.keys)}, users: ${numberText(state.users)}`;
+  say(`restored ${pointText(state)} in ${state.seconds} s; ${counts}`);
+  if (lagMs !== undefined && failure === undefined)
+    say(
+      `equal to the cluster at that revision; the archive is ${(lagMs / 1_000).toFixed(1)} s behind`,
+    );
+}
 
 const restore = command('restore', {
   help: "Restore an archive into the data directory of a new cluster's first server.",

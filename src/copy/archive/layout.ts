@@ -69,7 +69,7 @@ export function pointOf(entry: Envelope): Point {
   return { index: entry.index, revision: revisionOf(entry), time: entry.at };
 }
 
-export function pointText({ revision, time }: Point): string {
+export function pointText({ revision, time }: Omit<Point, 'index'>): string {
   return `revision ${revision} (${new Date(time).toJSON()})`;
 }
 

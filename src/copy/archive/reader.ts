@@ -90,13 +90,14 @@ export function readSelected<Kept>(
 ): Promise<{
   readonly revision: number;
   readonly time: number;
+  readonly users: number;
   readonly found: Map<string, Kept>;
 }> {
   return readState(located, async (parts) => {
     const found = new Map<string, Kept>();
-    let [revision, time] = [0, 0];
+    let [revision, time, users] = [0, 0, 0];
     for await (const { $case, value } of parts) {
-      if ($case === 'end') [revision, time] = [value.revision, value.at];
+      if ($case === 'end') [revision, time, users] = [value.revision, value.at, value.users];
       if ($case === 'deletedRange') {
         const range = namesOf(value);
         for (const name of found.keys()) if (isIn(range, name)) found.delete(name);
@@ -108,7 +109,7 @@ export function readSelected<Kept>(
       }
       for (const key of value.deleted) found.delete(toMapKey(key));
     }
-    return { revision, time, found };
+    return { revision, time, users, found };
   });
 }
 
