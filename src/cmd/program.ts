@@ -141,7 +141,10 @@ const lifetimeFlags = {
 
 const certs = command('certs', {
   help: 'Make a CA, and certificates that it signs.',
-  examples: ['certs server/s1=10.0.0.1,db1.example.com operator/root client/app'],
+  examples: [
+    'certs server/s1=10.0.0.1,db1.example.com operator/root client/app',
+    'certs --revoke s1 bob',
+  ],
   args: {
     '<role/name=host,…...>': {
       help: 'Name each holder, and the hosts of a process. The role is server, operator, client, coordinator, node or proxy.',
@@ -153,9 +156,18 @@ const certs = command('certs', {
       default: 'certs',
     },
     ...lifetimeFlags,
+    '--revoke': {
+      help: 'Make no certificate, but add all that these names have had to the revocation list ca.crl.',
+      variable: false,
+    },
   },
   async run({ 'role/name=host,…': holders }, flags) {
-    const { makeCerts } = await import('./verbs/certs.js');
+    const { makeCerts, revokeCerts } = await import('./verbs/certs.js');
+    if (flags.revoke) {
+      const { file, count } = await revokeCerts(holders, flags);
+      const revoked = `${count} ${count === 1 ? 'certificate is' : 'certificates are'} revoked`;
+      return print(`${file}: ${revoked}. Copy it to each server's --client-crl-file`);
+    }
     print([join(flags.dir, 'ca.crt'), ...(await makeCerts(holders, flags))].join('\n'));
   },
 });

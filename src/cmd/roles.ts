@@ -44,7 +44,7 @@ export async function runServer(flags: ServerFlags): Promise<number> {
 async function runWitnessOnce(flags: ServerFlags, signal: StopSignal): Promise<number | 'restart'> {
   const { id, listen, dataDir, zone } = flags;
   const { peers, cluster } = placementOf(flags);
-  const host = realHost({ role: 'server', flags });
+  const host = await realHost({ role: 'server', flags });
   const { log } = host.telemetry;
   await checkOwner(dataDir);
   await checkRestore(dataDir);
@@ -62,9 +62,9 @@ async function runWitnessOnce(flags: ServerFlags, signal: StopSignal): Promise<n
 async function runServerOnce(flags: ServerFlags, signal: StopSignal): Promise<number | 'restart'> {
   const { id, listen, peerListen, dataDir } = flags;
   const { peers, cluster } = placementOf(flags);
-  const host = realHost({ role: 'server', flags });
+  const host = await realHost({ role: 'server', flags });
   const { log } = host.telemetry;
-  const archive = await archiveOf(flags);
+  const archive = await archiveOf(flags, host);
   const beforeFounding = beforeFoundingOf({ ...flags, advertise: peers.advertise }, archive, host);
   await checkOwner(dataDir);
   await checkRestore(dataDir, { restoresAgain: flags.archiveRestore !== undefined });
@@ -132,23 +132,23 @@ export async function runNode(flags: NodeFlags, protocol?: ProtocolVersion): Pro
   const signal = untilStopped();
   for (let end = 'restart'; end === 'restart';) {
     const host = await hostForPeers({ role: 'node', flags, protocol }, peers, flags.dataDir);
-    const node = { ...nodeOf(flags), archive: await archiveOf(flags) };
+    const node = { ...nodeOf(flags), archive: await archiveOf(flags, host) };
     end = await serve({ id, timing: timingOf(flags), peers, coordinators, node }, host, signal);
   }
 }
 
 export async function runProxy(flags: ProxyFlags): Promise<void> {
-  const { config, host } = proxyProcess({ flags });
+  const { config, host } = await proxyProcess({ flags });
   await serve(config, host);
 }
 
 /** A proxy, or one of its workers. @param health for a worker: follows its server */
-export function proxyProcess(
+export async function proxyProcess(
   { flags, worker, server, cluster }: WorkerPlan,
   health?: Pick<ProxyConfig, 'nearReady$' | 'serverChecks$'>,
-): { readonly config: ServerConfig; readonly host: ProcessHost } {
+): Promise<{ readonly config: ServerConfig; readonly host: ProcessHost }> {
   const { id, listen, coordinators } = flags;
-  const host = realHost({ role: 'proxy', flags, worker, server: server?.id });
+  const host = await realHost({ role: 'proxy', flags, worker, server: server?.id });
   if (cluster !== undefined) host.handshake.cluster.adopt(Buffer.from(cluster, 'hex'));
   if (server !== undefined) host.network.reach(server.address, server.localAddress);
   else if ((worker ?? 1) === 1) {
@@ -182,7 +182,7 @@ async function hostForPeers(
   { listen }: PeersConfig,
   dataDir: string,
 ): Promise<ProcessHost> {
-  const host = realHost(options);
+  const host = await realHost(options);
   const processes = { '--listen': listen };
   checkOpenAddress({ clients: {}, processes }, options.flags);
   await checkOwner(dataDir);

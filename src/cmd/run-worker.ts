@@ -56,7 +56,7 @@ async function work(): Promise<void> {
     );
   });
 
-  const { config, host } = proxyProcess(plan, { nearReady$, serverChecks$ });
+  const { config, host } = await proxyProcess(plan, { nearReady$, serverChecks$ });
   key$.subscribe((key) => key && host.handshake.keys?.take(key));
   const channel = new Channel(tell, gatheredMs, (question) => ownAnswer(question, host.telemetry));
   process.on('message', (message: FromPrimary) => {

@@ -72,7 +72,7 @@ function terminator(
   server.on('secureConnection', (socket) => {
     const take = opening.get(addressOf(socket));
     // Read now: this also clears the error that OpenSSL keeps of an untrusted certificate, which would fail the first read.
-    peerOf(socket, certificates?.naming);
+    peerOf(socket, certificates?.naming, certificates?.admit(socket));
     const isKeyed = keys !== undefined && admitKeyed(socket);
     if (take === undefined || (!isKeyed && certificates === undefined)) socket.destroy();
     else take(socket);

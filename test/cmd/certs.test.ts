@@ -1,8 +1,10 @@
 import { execFileSync } from 'node:child_process';
+import { X509Certificate } from 'node:crypto';
 import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { makeCerts } from '../../src/cmd/verbs/certs.js';
+import { makeCerts, revokeCerts } from '../../src/cmd/verbs/certs.js';
+import { revocationListIn } from '../../src/net/tls/revocation-list.js';
 import { needs, programPath } from '../support/programs.js';
 
 const holders = ['server/s1=db.example.com', 'operator/admin', 'client/app'];
@@ -76,3 +78,27 @@ t.test('a key of a CA is never overwritten', async (t) => {
   await t.rejects(makeCerts(holders, { dir, days: 1 }), /ca.key is there without .*ca.crt/);
   t.equal(readFileSync(join(dir, 'ca.key'), 'utf8'), 'the only copy');
 });
+
+t.test(
+  'OpenSSL reads the list, which has each certificate of a name',
+  needs('openssl'),
+  async (t) => {
+    const dir = t.testdir();
+    await makeCerts(holders, { dir, days: 1 });
+    copyFileSync(join(dir, 'app.crt'), join(dir, 'former.crt'));
+    await makeCerts(['client/app'], { dir, days: 1 });
+    const verify = (name: string) =>
+      openssl(dir, `verify -crl_check -CRLfile ca.crl -CAfile ca.crt ${name}.crt`);
+    t.match(verify('app'), 'OK');
+    t.match(await revokeCerts(['app'], { dir, days: 1 }), { count: 2 });
+    t.match(await revokeCerts(['server/s1', 'app'], { dir, days: 1 }), { count: 3 });
+    for (const name of ['app', 'former', 's1']) t.throws(() => verify(name), /certificate revoked/);
+    t.match(verify('admin'), 'OK');
+    openssl(dir, 'crl -in ca.crl -outform DER -out list.der');
+    const list = revocationListIn(readFileSync(join(dir, 'list.der')), 'list.der');
+    const isListed = (name: string) =>
+      list.has(new X509Certificate(readFileSync(join(dir, `${name}.crt`))));
+    t.same(['former', 'admin'].map(isListed), [true, false]);
+    t.throws(() => revocationListIn(Buffer.from(''), 'empty'), /empty holds no revocation list/);
+  },
+);

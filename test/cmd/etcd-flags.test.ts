@@ -223,7 +223,7 @@ t.test(
     for (const [line, message] of [
       [`--data-dir ${ofEtcd}`, /holds the data of etcd/],
       ['--listen-client-urls https://a:1,unix://b', /a Unix socket has no TLS/],
-      ['--force-new-cluster --client-crl-file f', /recover.*\n.*no such check/],
+      ['--force-new-cluster --client-cert-allowed-hostname h', /recover.*\n.*no such check/],
       ['--cipher-suites TLS_RSA_WITH_AES_128_CBC_SHA', /name one of TLS_ECDHE/],
       ['--auto-compaction-mode size', /periodic or revision/],
       ['--name', /its value is missing/],

@@ -102,7 +102,7 @@ const flags = {
   logLevel: 'error',
 } as const;
 let isServing = false;
-const host = realHost({ role: 'server', flags });
+const host = await realHost({ role: 'server', flags });
 const server = await startServer(
   {
     id: 's1',

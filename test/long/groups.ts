@@ -5,6 +5,7 @@ export const groups: Readonly<Record<string, readonly string[]>> = {
   archive: [
     'archive',
     'archive-disk',
+    'archive-drill',
     'archive-feed',
     'archive-lives',
     'archive-s3',
@@ -20,6 +21,7 @@ export const groups: Readonly<Record<string, readonly string[]>> = {
     'cluster-flag',
     'own-cluster',
     'closed-lives',
+    'leaks',
     'witness',
     'two-disks',
     'member-trim',

@@ -167,7 +167,8 @@ const rows = {
   },
   'certificate-refused': {
     severity: 'unhealthy',
-    meaning: 'A renewed certificate is of no use between the processes, and is not in use.',
+    meaning:
+      "A server's certificate is revoked. Or a renewed one is of no use between the processes, and is not in use.",
   },
   'clock-differs': {
     severity: 'unhealthy',

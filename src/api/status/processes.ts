@@ -62,6 +62,10 @@ function certificateProblem({ id, health, wallMs }: NodeStatus): Problem | undef
 }
 
 function renewalProblem({ id, health }: NodeStatus): Problem | undefined {
+  if (health?.hasRevokedCertificate)
+    return persistent('certificate-refused', id, `a certificate of ${id} is revoked`, [
+      step(`give ${id} a new certificate`),
+    ]);
   if (!health?.hasRefusedCertificate) return undefined;
   const message = `the other processes would refuse the new certificate of ${id}: it goes on with the former one, and can't restart`;
   return persistent('certificate-refused', id, message, [

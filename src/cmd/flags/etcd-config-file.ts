@@ -24,7 +24,10 @@ import { isBareNumber } from './parsers.js';
 /** The flag of each key in a section. */
 const sections: Readonly<Record<string, (key: string) => string>> = {
   'client-transport-security': (key) =>
-    key.replace(/^(?=allowed-)/, 'client-cert-').replace(/^(?=skip-)/, 'peer-'),
+    key
+      .replace(/^(?=allowed-)/, 'client-cert-')
+      .replace(/^(?=skip-)/, 'peer-')
+      .replace(/^(?=crl-)/, 'client-'),
   'peer-transport-security': (key) => `peer-${key.replace(/^(?=allowed-)/, 'cert-')}`,
   'discovery-config': (key) => key,
   'socket-options': (key) => `socket-${key}`,

@@ -135,7 +135,7 @@ const rules: readonly (readonly [names: RegExp, rule: Rule])[] = [
     refused('a server uses --peer-cert-file in both directions'),
   ],
   [
-    /crl-file$|^client-cert-allowed-/,
+    /^client-cert-allowed-/,
     refused('no such check exists: use users, or change --trusted-ca-file'),
   ],
   [/^enable-grpc-gateway$/, unless(true, gatewayOff)],
@@ -218,7 +218,7 @@ export function ruleFor(name: string): Rule | undefined {
 export function isSharedFlag(name: string): boolean {
   return (
     name in specialValues ||
-    /^(peer-)?((cert|key|trusted-ca)-file|client-cert-auth)$|^(cipher-suites|cors|data-dir|host-whitelist|initial-cluster-state|listen-metrics-urls|peer-cert-allowed-cn|tls-m(in|ax)-version)$/.test(
+    /^(peer-)?((cert|key|trusted-ca)-file|client-cert-auth)$|^(cipher-suites|(client|peer)-crl-file|cors|data-dir|host-whitelist|initial-cluster-state|listen-metrics-urls|peer-cert-allowed-cn|tls-m(in|ax)-version)$/.test(
       name,
     )
   );

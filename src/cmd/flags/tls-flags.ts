@@ -13,6 +13,9 @@ export const tlsFlags = {
   '--cert-file <file>': { help: 'Turn TLS on, with this PEM certificate.' },
   '--key-file <file>': { help: 'Read the private key of --cert-file from this file.' },
   '--trusted-ca-file <file>': { help: 'Require a certificate of this CA from each client.' },
+  '--client-crl-file <file>': {
+    help: 'Refuse the certificates in this revocation list, in PEM or DER, and close their connections.',
+  },
   '--client-cert-auth': {
     help: "Log a client in as the user that its certificate's common name names.",
   },
@@ -25,6 +28,9 @@ export const tlsFlags = {
   '--peer-key-file <file>': { help: 'Read the private key of --peer-cert-file from this file.' },
   '--peer-trusted-ca-file <file>': {
     help: 'Trust this CA for the other processes. The default is --trusted-ca-file.',
+  },
+  '--peer-crl-file <file>': {
+    help: 'Use this revocation list for the other processes. The default is --client-crl-file.',
   },
   '--peer-cert-allowed-cn <name,…>': {
     help: 'Let a certificate with one of these common names act as any server.',
@@ -112,6 +118,8 @@ export function tlsFilesOf(flags: TlsFlags): TlsFiles {
   need(cert, '--cert-file', key ?? ca, key === undefined ? '--trusted-ca-file' : '--key-file');
   need(ca, '--trusted-ca-file', clientCertAuth, '--client-cert-auth');
   need(ca, '--trusted-ca-file', flags.clientCertOptional, '--client-cert-optional');
+  need(ca, '--trusted-ca-file', flags.clientCrlFile, '--client-crl-file');
+  need(peerTrustedCaFile, '--peer-trusted-ca-file', flags.peerCrlFile, '--peer-crl-file');
   need(flags.peerCertFile, '--peer-cert-file', flags.peerKeyFile, '--peer-key-file');
   need(peerKeyFile, '--peer-key-file', flags.peerCertFile, '--peer-cert-file');
   need(peerCertFile, '--peer-cert-file', flags.peerTrustedCaFile, '--peer-trusted-ca-file');
@@ -127,6 +135,7 @@ export function tlsFilesOf(flags: TlsFlags): TlsFiles {
     cert,
     key,
     ca,
+    crl: flags.clientCrlFile,
     minVersion: flags.tlsMinVersion === undefined ? 'TLSv1.2' : minVersion,
     serverNames: ca === peerTrustedCaFile ? serverNames : undefined,
     operatorNames: flags.operatorCertAllowedCn ?? ['kube-etcd-healthcheck-client'],
@@ -137,7 +146,14 @@ export function tlsFilesOf(flags: TlsFlags): TlsFiles {
     processes:
       peerTrustedCaFile === undefined || isPlain(flags, '--peer-listen')
         ? undefined
-        : { cert: peerCertFile, key: peerKeyFile, ca: peerTrustedCaFile, minVersion, serverNames },
+        : {
+            cert: peerCertFile,
+            key: peerKeyFile,
+            ca: peerTrustedCaFile,
+            crl: flags.peerCrlFile ?? flags.clientCrlFile,
+            minVersion,
+            serverNames,
+          },
   };
 }
 

@@ -1,7 +1,9 @@
+import { statSync } from 'node:fs';
 import { KeychainError } from '../../base/errors.js';
+import type { Archive } from '../../copy/archive/archive.js';
 import type { ArchiveConfig } from '../../copy/archive/archiver.js';
 import { foundingGuard } from '../../copy/archive/founding.js';
-import { openArchive } from '../../copy/archive/open.js';
+import { openArchive, withKeyFile } from '../../copy/archive/open.js';
 import { shippingLimits } from '../../copy/archive/shipping.js';
 import { watchForRestore } from '../../copy/backup/restore-mark.js';
 import type { CoordinatorConfig } from '../../server/config.js';
@@ -9,10 +11,12 @@ import type { Host } from '../../server/host.js';
 import type { archiveFlags } from '../flags/archive-flags.js';
 import type { FlagsOf } from '../flags/command.js';
 import type { ServerFlags } from '../flags/role-flags.js';
+import { followFiles } from './follow-files.js';
 
 /** The archive of a server or node; undefined if it has none. Rejects with BAD_REQUEST. */
 export async function archiveOf(
   flags: FlagsOf<typeof archiveFlags> & { readonly dataDir: string },
+  { telemetry }: Pick<Host, 'telemetry'>,
 ): Promise<ArchiveConfig | undefined> {
   const { archive: url, archiveKeyFile, archivePlain = false, archiveKeep, dataDir } = flags;
   if (url === undefined) {
@@ -27,8 +31,21 @@ export async function archiveOf(
       '--archive needs --archive-key-file, because the archive holds all data and the key that signs tokens. Make the file with `openssl rand -hex 32`, or pass --archive-plain',
     );
   }
-  const archive = await openArchive({ archive: url, archiveKeyFile, dataDir });
+  const opened = await openArchive({ archive: url, archiveKeyFile, dataDir });
+  // A pipe, such as `<(vault read …)`, can be read only once.
+  const isFile = archiveKeyFile !== undefined && statSync(archiveKeyFile).isFile();
+  const archive = isFile ? followingKeys(opened, archiveKeyFile, telemetry) : opened;
   return { archive, limits: shippingLimits(archiveKeep) };
+}
+
+function followingKeys(opened: Archive, file: string, { log }: Host['telemetry']): Archive {
+  const { archive, reload } = withKeyFile(opened, file);
+  const read = async (): Promise<void> => {
+    if (await reload())
+      log.info({ keys: archive.keyIds }, `new keys for the archive; ${archive.keyIds[0]} encrypts`);
+  };
+  followFiles(read, (message) => log.error(`${message}; the former keys stay in use`));
+  return archive;
 }
 
 /** Throws BAD_REQUEST. */

@@ -52,8 +52,10 @@ export interface HostOptions {
   readonly protocol?: ProtocolVersion | undefined;
 }
 
-/** The host of a real process: its sockets, disks, clock, certificates and log. Throws BAD_REQUEST. */
-export function realHost(options: HostOptions): ProcessHost & { readonly network: SocketNetwork } {
+/** The host of a real process: its sockets, disks, clock, certificates and log. Rejects with BAD_REQUEST. */
+export async function realHost(
+  options: HostOptions,
+): Promise<ProcessHost & { readonly network: SocketNetwork }> {
   tuneV8('server');
   const { role, flags, protocol = protocolVersion } = options;
   holdOwnFiles(role);
@@ -68,7 +70,7 @@ export function realHost(options: HostOptions): ProcessHost & { readonly network
     refused: ({ process, version, message, remedy }) =>
       log.error({ reason: 'VERSION_UNKNOWN', process, version }, `${message}; ${remedy}`),
   });
-  const tls = startTls(flags, telemetry, handshake);
+  const tls = await startTls(flags, telemetry, handshake);
   metrics.gauge(
     'keychaindb_peers_refused',
     'Processes that speak another major version of the protocol: nothing is exchanged with them.',

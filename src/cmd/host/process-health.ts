@@ -60,6 +60,7 @@ export function processHealth(
       certificateFrom: Math.max(0, first?.from ?? 0),
       certificateTo: Math.max(0, first?.to ?? 0),
       hasRefusedCertificate: certificates.some(({ hasRefused }) => hasRefused) || undefined,
+      hasRevokedCertificate: certificates.some(({ isRevoked }) => isRevoked) || undefined,
     };
     last = { at, health };
     return health;

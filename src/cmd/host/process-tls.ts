@@ -1,7 +1,7 @@
 import { X509Certificate } from 'node:crypto';
 import { KeychainError } from '../../base/errors.js';
 import type { PortSecurity } from '../../net/secure-port.js';
-import { Certificates } from '../../net/tls/certificates.js';
+import { type CertificateFiles, Certificates } from '../../net/tls/certificates.js';
 import { identityOf, isTwoWay, type Naming } from '../../net/tls/peer.js';
 import { SecureConnector } from '../../net/tls/secure-connector.js';
 import { UnnamedPeers } from '../../net/tls/unnamed-peers.js';
@@ -17,9 +17,7 @@ import {
   type TlsFlags,
   tlsFilesOf,
 } from '../flags/tls-flags.js';
-
-/** Milliseconds between two looks at the files of certificates. */
-const lookMs = 2_000;
+import { followFiles } from './follow-files.js';
 
 /** TLS of a process. Each part is undefined without it. */
 export interface ProcessTls {
@@ -39,18 +37,18 @@ type OwnPlace = Partial<ListFlags> & Pick<ListFlags, 'id'> & { readonly witness?
 /** `address`: the peer address of a server, if its flags name it. */
 type OwnPeer = TlsFlags & OwnPlace & { readonly address: string | undefined };
 
-/** Reads the certificates, and follows their files while the process runs. Throws BAD_REQUEST. */
-export function startTls(
+/** Reads the certificates, and follows their files while the process runs. Rejects with BAD_REQUEST. */
+export async function startTls(
   flags: TlsFlags & OwnPlace,
   { log, audit, metrics }: Pick<ProcessTelemetry, 'log' | 'audit' | 'metrics'>,
   handshake: Handshake,
-): ProcessTls {
+): Promise<ProcessTls> {
   const files = tlsFilesOf(flags);
   const { acceptPlain: acceptsPlain = false } = flags;
   const clientAuth = clientAuthOf(flags);
   const ciphers = ciphersOf(flags);
-  const forClients = files.clients && new Certificates(files.clients);
-  const forProcesses = files.processes && new Certificates(files.processes);
+  const forClients = await certificatesOf(files.clients);
+  const forProcesses = await certificatesOf(files.processes);
   const { peerListen } = flags;
   const place = peerListen === undefined ? undefined : placementOf({ ...flags, peerListen });
   const isAlone = place?.cluster.servers.size === 1 && flags.cluster === undefined;
@@ -120,6 +118,14 @@ export function startTls(
   };
 }
 
+async function certificatesOf(
+  files: CertificateFiles | undefined,
+): Promise<Certificates | undefined> {
+  if (files?.crl === undefined) return files && new Certificates(files);
+  const { revocationListIn } = await import('../../net/tls/revocation-list.js');
+  return new Certificates({ ...files, listIn: revocationListIn });
+}
+
 function hasNoName({ contents: { cert }, naming }: Certificates): boolean {
   const certificate = cert === undefined ? undefined : new X509Certificate(cert).toLegacyObject();
   return certificate !== undefined && identityOf(certificate, naming).names.length === 0;
@@ -172,21 +178,18 @@ function follow(
   { purpose, log }: { readonly purpose: string; readonly log: ProcessTelemetry['log'] },
   faultOf: Parameters<Certificates['look']>[0],
 ): void {
-  let told = '';
-  const look = async (): Promise<void> => {
-    try {
-      const hasChanged = await certificates.look(faultOf);
-      const until = new Date(certificates.expiresAt).toISOString();
-      if (hasChanged)
-        log.info({ purpose, until }, `new certificates for ${purpose}, until ${until}`);
-      told = '';
-    } catch (error) {
-      const { message } = KeychainError.from(error);
-      if (message !== told)
-        log.error({ purpose }, `${message}; the former certificates stay in use`);
-      told = message;
-    }
-    setTimeout(() => void look(), lookMs).unref();
+  const reportRevoked = (): void => {
+    if (certificates.isRevoked)
+      log.error({ purpose }, `the own certificate for ${purpose} is revoked: replace it`);
   };
-  setTimeout(() => void look(), lookMs).unref();
+  const read = async (): Promise<void> => {
+    if (!(await certificates.look(faultOf))) return;
+    const until = new Date(certificates.expiresAt).toISOString();
+    log.info({ purpose, until }, `new certificates for ${purpose}, until ${until}`);
+    reportRevoked();
+  };
+  reportRevoked();
+  followFiles(read, (message) =>
+    log.error({ purpose }, `${message}; the former certificates stay in use`),
+  );
 }

@@ -1,7 +1,7 @@
 import 'reflect-metadata';
 import { createPrivateKey, KeyObject, randomBytes, webcrypto } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { mkdir, readFile, writeFile } from 'node:fs/promises';
+import { appendFile, mkdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
 import {
@@ -12,15 +12,20 @@ import {
   ExtendedKeyUsageExtension,
   KeyUsageFlags,
   KeyUsagesExtension,
+  PemConverter,
   SubjectAlternativeNameExtension,
   SubjectKeyIdentifierExtension,
   X509Certificate,
   X509CertificateGenerator,
+  type X509CrlEntryParams,
+  X509CrlGenerator,
 } from '@peculiar/x509';
 import { KeychainError } from '../../base/errors.js';
 import { say } from '../../base/terminal-text.js';
+import { readTextFile } from '../../base/text-file.js';
 import { wrongId } from '../../coordinator/registry/member-name.js';
 import { certificatesIn, keyIn } from '../../net/tls/certificates.js';
+import { listsIn, serialOf } from '../../net/tls/revocation-list.js';
 import { type CertifiedRole, certifiedRoles, uriOf } from '../../rpc/identity.js';
 
 export interface CertsFlags {
@@ -30,6 +35,9 @@ export interface CertsFlags {
 
 /** Days for which the CA counts. */
 const authorityDays = 3_650;
+const listName = 'ca.crl';
+/** Has a line with the serial number and the name of each certificate. */
+const issuedName = 'issued.txt';
 /** Every process also answers at these hosts, for clients on its own machine. */
 const here = ['localhost', '127.0.0.1', '::1'];
 
@@ -48,9 +56,87 @@ export async function makeCerts(
   const files: string[] = [];
   for (const holder of wanted) {
     const pair = await authority.certify(holder, lifetime);
+    // A renewal overwrites the former certificate, which stays valid.
+    const serials = [
+      ...(await serialInFile(dir, holder.commonName, authority)),
+      new X509Certificate(pair.cert).serialNumber,
+    ];
+    await appendFile(
+      join(dir, issuedName),
+      serials.map((each) => `${each} ${holder.commonName}\n`).join(''),
+    );
     files.push(await write(dir, holder.commonName, pair));
   }
+  // Servers can follow the list only if they have had it since their start.
+  if (!existsSync(join(dir, listName)))
+    await writeFile(join(dir, listName), await authority.listOf([]));
   return files;
+}
+
+/** Adds all certificates of these holders to the list. Resolves with its file, and with how many it has now. */
+export async function revokeCerts(
+  names: readonly string[],
+  { dir }: CertsFlags,
+): Promise<{ readonly file: string; readonly count: number }> {
+  if (!existsSync(join(dir, 'ca.crt')))
+    throw new KeychainError(
+      'BAD_REQUEST',
+      `${dir} has no ca.crt: name the directory of the CA with --dir`,
+    );
+  const authority = await authorityIn(dir);
+  const [file, issuedFile] = [join(dir, listName), join(dir, issuedName)];
+  const lists = existsSync(file) ? listsIn(await readFile(file), file) : [];
+  const [own, others] = [true, false].map((isOwn) =>
+    lists.filter(({ issuer }) => (issuer === authority.name) === isOwn),
+  );
+  const dates = new Map(
+    own?.flatMap(({ entries }) =>
+      entries.map((it) => [serialOf(it.serialNumber), it.revocationDate]),
+    ),
+  );
+  const issued = existsSync(issuedFile)
+    ? readTextFile(issuedFile)
+        .split('\n')
+        .map((line) => line.trim().split(' '))
+    : [];
+  for (const given of names) {
+    const name = given.replace(/^[a-z]+\//, '');
+    const noted = issued.flatMap(([serial = '', holder]) => (holder === name ? serial : []));
+    const serials = [...noted, ...(await serialInFile(dir, name, authority))];
+    if (serials.length === 0) {
+      const message = `the CA in ${dir} knows no certificate of ${name}, so nothing was revoked: check the name, or put the certificate there as ${name}.crt`;
+      throw new KeychainError('BAD_REQUEST', message);
+    }
+    for (const serial of serials) dates.getOrInsert(serialOf(serial), new Date());
+  }
+  const entries = [...dates].map(([serial, revocationDate]) => ({
+    serialNumber: serial,
+    revocationDate,
+  }));
+  const kept = others?.map((list) => pemOfList(list.rawData)) ?? [];
+  // A server may read this very file.
+  await writeFile(`${file}.new`, [...kept, await authority.listOf(entries)].join(''));
+  await rename(`${file}.new`, file);
+  return { file, count: entries.length };
+}
+
+/** That of NAME.crt, if this CA has issued it. */
+async function serialInFile(
+  dir: string,
+  name: string,
+  authority: Authority,
+): Promise<readonly string[]> {
+  const file = join(dir, `${name}.crt`);
+  if (name === 'ca' || !existsSync(file)) return [];
+  const [first] = certificatesIn(await readFile(file), file);
+  const isOwn =
+    first !== undefined && new X509Certificate(first.toString()).issuer === authority.name;
+  return isOwn ? [first.serialNumber] : [];
+}
+
+/** With the label that OpenSSL and Go read. */
+function pemOfList(der: ArrayBuffer): string {
+  return `${PemConverter.encode(der, 'X509 CRL')}\n`;
 }
 
 /** Throws BAD_REQUEST. */
@@ -223,6 +309,22 @@ export class Authority {
     this.#key = key;
     this.#algorithm = signing;
     this.#certificate = new X509Certificate(own.cert);
+  }
+
+  get name(): string {
+    return this.#certificate.subject;
+  }
+
+  /** A revocation list in PEM, which lasts as long as the CA. */
+  async listOf(entries: X509CrlEntryParams[]): Promise<string> {
+    const list = await X509CrlGenerator.create({
+      issuer: this.#certificate.subjectName,
+      signingKey: this.#key,
+      signingAlgorithm: this.#algorithm,
+      nextUpdate: this.#certificate.notAfter,
+      entries,
+    });
+    return pemOfList(list.rawData);
   }
 
   async certify({ commonName, hosts, uris }: Holder, lifetime: Lifetime): Promise<CertifiedKey> {

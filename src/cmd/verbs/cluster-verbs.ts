@@ -301,6 +301,10 @@ export const member = group('member', 'List, add and remove servers.', [
           verbs.removeMember({ id, expectedEpoch: 0 }, flags.timeout),
         );
         sayDone(flags, `${id} was removed: stop its service, and delete its data directory`);
+        if (flags.cert !== undefined)
+          say(
+            `its certificate stays valid until you revoke it, as with \`keychaindb certs --revoke ${id}\``,
+          );
       }
     },
   }),

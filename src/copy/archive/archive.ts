@@ -96,6 +96,10 @@ export class Archive {
     return this.#options.clock;
   }
 
+  get keys(): ArchiveKeys {
+    return this.#options.keys;
+  }
+
   /** The first one is that of new objects. */
   get keyIds(): readonly string[] {
     const { keys } = this.#options;

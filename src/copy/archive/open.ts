@@ -1,10 +1,11 @@
 import { existsSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { systemClock } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
 import { systemRandom } from '../../base/random.js';
-import { readTextFile } from '../../base/text-file.js';
+import { decodeText, readTextFile, unreadableFile } from '../../base/text-file.js';
 import { Archive, type ObjectStore } from './archive.js';
 import { FolderStore } from './folder-store.js';
 import { rootFolder } from './layout.js';
@@ -29,6 +30,27 @@ export async function openArchive(place: ArchivePlace): Promise<Archive> {
   const keys =
     file === undefined ? new Map() : parseKeys(readTextFile(file, `the key file ${file}`), file);
   return new Archive({ ...(await storeAt(place)), keys, clock: systemClock, random: systemRandom });
+}
+
+/** The same archive, with keys that `reload` takes from the file again. If that rejects, the former ones stay. */
+export function withKeyFile(
+  archive: Archive,
+  file: string,
+): { readonly archive: Archive; reload(): Promise<boolean> } {
+  // All copies of the archive that `with` makes share this map.
+  const keys = new Map(archive.keys);
+  const name = `the key file ${file}`;
+  const reload = async (): Promise<boolean> => {
+    const bytes = await readFile(file).catch((error: unknown) =>
+      Promise.reject(unreadableFile(name, error)),
+    );
+    const read = parseKeys(decodeText(bytes, name), file);
+    if ([...read.keys()].join() === [...keys.keys()].join()) return false;
+    keys.clear();
+    for (const [id, key] of read) keys.set(id, key);
+    return true;
+  };
+  return { archive: archive.with({ keys }), reload };
 }
 
 /** Tells an archive from a data directory. */

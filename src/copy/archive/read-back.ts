@@ -96,8 +96,16 @@ export class ReadBack {
     const changed = names.filter((name) => seen.get(name)?.version !== versions.get(name));
     const wanted = [...needed, ...complete.map(endMarkerOf), ...unreadable.keys()];
     const unread = wanted.filter((name) => seen.has(name) && seen.get(name)?.keyId === undefined);
+    // The key file may have changed.
+    const { keyIds } = this.#timeline.archive;
+    const hasKey = (id: string | undefined): boolean => keyIds.includes(id ?? '');
+    const rekeyed = names.filter((name) => {
+      const { keyId } = seen.get(name) ?? {};
+      return keyId ? !hasKey(keyId) : hasKey(unreadable.get(name));
+    });
     return new Set([
       ...changed,
+      ...rekeyed,
       ...unread,
       ...[...this.#refused].slice(0, 1),
       ...names.slice(0, sampleObjects),

@@ -1,11 +1,17 @@
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { readFileSync, statSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
-import { createSecureContext, type SecureContext, type SecureVersion } from 'node:tls';
+import {
+  createSecureContext,
+  type SecureContext,
+  type SecureVersion,
+  type TLSSocket,
+} from 'node:tls';
 import { isDeepStrictEqual } from 'node:util';
 import { KeychainError } from '../../base/errors.js';
 import { decodeText, unreadableFile } from '../../base/text-file.js';
 import type { Naming } from './peer.js';
+import { chainOf, leadsTo } from './peer-chain.js';
 
 /** Paths of files in PEM, or the PEM text itself. */
 export interface CertificateFiles extends Naming {
@@ -14,7 +20,14 @@ export interface CertificateFiles extends Naming {
   readonly key?: string | undefined;
   /** The trusted CAs; by default those that Node knows. */
   readonly ca?: string | undefined;
+  /** The path of the list of revoked certificates. It needs `listIn`, which few processes load. */
+  readonly crl?: string | undefined;
+  readonly listIn?: ((bytes: Buffer, path: string) => RevocationList) | undefined;
   readonly minVersion?: SecureVersion | undefined;
+}
+
+export interface RevocationList {
+  has(certificate: Pick<X509Certificate, 'serialNumber' | 'raw'>): boolean;
 }
 
 /** The contents, as `node:tls` takes them. */
@@ -30,19 +43,23 @@ interface Loaded {
   readonly read: readonly (Buffer | undefined)[];
   /** The own certificate. */
   readonly leaf: X509Certificate | undefined;
+  readonly trusted: readonly X509Certificate[];
+  readonly revoked: RevocationList | undefined;
   readonly contents: Contents;
   readonly context: SecureContext;
   /** Milliseconds since 1970 at which the first of the certificates expires. */
   readonly expiresAt: number;
 }
 
-const kinds = ['cert', 'key', 'ca'] as const;
+const kinds = ['cert', 'key', 'ca', 'crl'] as const;
 const block = /-----BEGIN CERTIFICATE-----[\s\S]+?-----END CERTIFICATE-----/g;
 
 /** The certificate of a process, and the CAs that it trusts. They follow their files. */
 export class Certificates {
   readonly #files: CertificateFiles;
   readonly #whenChanged = new Set<() => void>();
+  /** The open connections whose other end has a trusted certificate. */
+  readonly #admitted = new Set<TLSSocket>();
   #loaded: Loaded;
   /** The files hold a certificate that `look` has refused. The next start would refuse it, too. */
   hasRefused = false;
@@ -72,6 +89,24 @@ export class Certificates {
     return this.#loaded.expiresAt;
   }
 
+  /** Is the own certificate on the own list? */
+  get isRevoked(): boolean {
+    const { leaf, revoked } = this.#loaded;
+    return leaf !== undefined && revoked?.has(leaf) === true;
+  }
+
+  /**
+   * Call this after each handshake. The connection is closed as soon as the files no longer admit its other end.
+   * Returns why they refuse a certificate that OpenSSL has accepted.
+   */
+  admit(socket: TLSSocket): string | undefined {
+    if (!socket.authorized) return undefined;
+    const { revoked } = this.#loaded;
+    if (revoked !== undefined && chainOf(socket).some(revoked.has)) return 'it is revoked';
+    this.#admitted.add(socket.once('close', () => this.#admitted.delete(socket)));
+    return undefined;
+  }
+
   whenChanged(then: () => void): void {
     this.#whenChanged.add(then);
   }
@@ -97,9 +132,28 @@ export class Certificates {
         `${nameOf(this.#files, 'cert')} is valid only ${validity}`,
       );
     }
+    const before = this.#loaded;
     this.#loaded = loaded;
     for (const then of this.#whenChanged) then();
+    this.#closeRefused(before);
     return true;
+  }
+
+  #closeRefused(before: Loaded): void {
+    const { trusted, revoked } = this.#loaded;
+    const hasLostCa = before.trusted.some(
+      ({ raw }) => !trusted.some((each) => each.raw.equals(raw)),
+    );
+    if (!hasLostCa && revoked === undefined) return;
+    // Many connections share a certificate, and a signature takes long to check.
+    const verdicts = new Map<string, boolean>();
+    for (const socket of this.#admitted) {
+      const chain = chainOf(socket);
+      const isRefused = (): boolean =>
+        chain.some((each) => revoked?.has(each)) || (hasLostCa && !leadsTo(chain, trusted));
+      const name = chain.map(({ fingerprint256 }) => fingerprint256).join();
+      if (chain.length > 0 && verdicts.getOrInsertComputed(name, isRefused)) socket.destroy();
+    }
   }
 }
 
@@ -144,7 +198,8 @@ function isValidNow(certificate: X509Certificate | undefined): boolean {
 }
 
 function load(files: CertificateFiles, read: readonly (Buffer | undefined)[]): Loaded {
-  const [certBytes, keyBytes, caBytes] = read;
+  const [certBytes, keyBytes, caBytes, listBytes] = read;
+  const revoked = listBytes && files.listIn?.(listBytes, nameOf(files, 'crl'));
   const own = certBytes && certificatesIn(certBytes, nameOf(files, 'cert'));
   const trusted = caBytes && certificatesIn(caBytes, nameOf(files, 'ca'));
   const key = keyBytes && keyIn(keyBytes, nameOf(files, 'key'));
@@ -163,7 +218,15 @@ function load(files: CertificateFiles, read: readonly (Buffer | undefined)[]): L
   const ends = [own ?? [], trusted ?? []].flat().map(({ validTo }) => Date.parse(validTo));
   try {
     const context = createSecureContext(contents);
-    return { read, leaf, contents, context, expiresAt: Math.min(...ends) };
+    return {
+      read,
+      leaf,
+      trusted: trusted ?? [],
+      revoked,
+      contents,
+      context,
+      expiresAt: Math.min(...ends),
+    };
   } catch (error) {
     const message = `${nameOf(files, 'cert')} and ${nameOf(files, 'key')} can't be used for TLS: ${(error as Error).message}`;
     throw new KeychainError('BAD_REQUEST', message);
@@ -201,7 +264,7 @@ export function keyIn(bytes: Buffer, path = ''): KeyObject {
 }
 
 /** Text around the PEM blocks may be in any encoding, such as the names that `openssl pkcs12` prints. */
-function pemIn(bytes: Buffer, path: string): string {
+export function pemIn(bytes: Buffer, path: string): string {
   const isUtf16 = bytes[0] === 0xff || bytes[0] === 0xfe;
   return isUtf16 ? decodeText(bytes, path) : bytes.toString().replaceAll('\ufeff', '');
 }

@@ -30,9 +30,9 @@ export interface UnnamedRule {
 
 const peers = new WeakMap<Socket, Peer>();
 
-/** The other end of a connection. Its certificate is read once, by the code that shook hands: that passes `naming`. */
-export function peerOf(socket: Socket, naming: Naming = {}): Peer {
-  const peer = peers.get(socket) ?? readPeer(socket, naming);
+/** The other end of a connection. Its certificate is read once, by the code that shook hands: that passes `naming` and `refusal`. */
+export function peerOf(socket: Socket, naming: Naming = {}, refusal?: string): Peer {
+  const peer = peers.get(socket) ?? readPeer(socket, naming, refusal);
   peers.set(socket, peer);
   return peer;
 }
@@ -42,7 +42,7 @@ export function setIdentity(socket: Socket, identity: Identity): void {
   peers.set(socket, { ...readPeer(socket, {}), identity });
 }
 
-function readPeer(socket: Socket, naming: Naming): Peer {
+function readPeer(socket: Socket, naming: Naming, refusal?: string): Peer {
   // A Unix socket has no remote address.
   const { remoteAddress = 'unix', remotePort = 0 } = socket;
   const address = `${remoteAddress}:${remotePort}`;
@@ -50,8 +50,8 @@ function readPeer(socket: Socket, naming: Naming): Peer {
   const certificate = socket.getPeerCertificate();
   // Node gives an empty object if there is none.
   if (certificate?.raw === undefined) return { address, hasTls: true };
-  if (!socket.authorized) {
-    const untrusted = whyUntrusted(socket.authorizationError, certificate);
+  if (!socket.authorized || refusal !== undefined) {
+    const untrusted = refusal ?? whyUntrusted(socket.authorizationError, certificate);
     return { address, hasTls: true, untrusted };
   }
   const isHere = remoteAddress === socket.localAddress || isLoopback(remoteAddress);

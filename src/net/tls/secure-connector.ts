@@ -155,6 +155,7 @@ export class SecureConnector {
     const certificate = secured.getPeerCertificate();
     const wrong =
       secured.authorizationError ??
+      certificates.admit(secured) ??
       (isForProcesses
         ? namesNoProcess(peerOf(secured, namingAt(address, certificates.naming)))
         : checkServerIdentity(host, certificate));

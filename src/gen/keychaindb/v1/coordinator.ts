@@ -663,7 +663,11 @@ export interface ProcessHealth {
   readonly certificateFrom: number;
   readonly certificateTo: number;
   /** Its files hold a certificate that the other processes would refuse, so it goes on with the former one. */
-  readonly hasRefusedCertificate?: boolean | undefined;
+  readonly hasRefusedCertificate?:
+    | boolean
+    | undefined;
+  /** Its own certificate is on its own revocation list. */
+  readonly hasRevokedCertificate?: boolean | undefined;
 }
 
 /** Of a node that is fed, and does not serve in the chain (R33). */
@@ -5195,6 +5199,7 @@ function createBaseProcessHealth(): ProcessHealth {
     certificateFrom: 0,
     certificateTo: 0,
     hasRefusedCertificate: undefined,
+    hasRevokedCertificate: undefined,
   };
 }
 
@@ -5220,6 +5225,9 @@ export const ProcessHealth: MessageFns<ProcessHealth> = {
     }
     if (message.hasRefusedCertificate !== undefined) {
       writer.bool(56, message.hasRefusedCertificate);
+    }
+    if (message.hasRevokedCertificate !== undefined) {
+      writer.bool(64, message.hasRevokedCertificate);
     }
     return writer;
   },
@@ -5291,6 +5299,14 @@ export const ProcessHealth: MessageFns<ProcessHealth> = {
             }
 
             message.hasRefusedCertificate = reader.bool();
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.hasRevokedCertificate = reader.bool();
             continue;
           }
         }
