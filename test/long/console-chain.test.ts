@@ -202,3 +202,36 @@ t.test('Chain and Servers show kinds, zones and the witness', inBrowser(), async
   ]);
   await fits(t, page, 'zones-servers');
 });
+
+t.test('every page works with workers and a replica, by keyboard', inBrowser(), async (t) => {
+  const lab = await planLab(t, { count: 1 });
+  lab.named('s1').flags = ['--workers=2'];
+  await lab.launch();
+  await lab.addServer('r', { flags: ['--spare'] });
+  await lab.launch('r');
+  const scene = await sceneAt(t, lab, 's1');
+  const { page, client, open, see, stored } = scene;
+  await see('1 server and 1 replica serve');
+  await client.put('app/mode', 'fast');
+  const texts = await tour(t, scene, 'workers', { keys: 'prefix=app/&key=app/mode' });
+  t.match(texts.get('watches'), /one of its workers\. See also r\./);
+  /** Presses Tab until the element with this name has the focus, and then Enter. */
+  const choose = async (name: string): Promise<void> => {
+    await until(`${name} has the focus`, async () => {
+      await page.keyboard.press('Tab');
+      return (await page.evaluate('document.activeElement.textContent')) === name;
+    });
+    await page.keyboard.press('Enter');
+  };
+  await open('chain');
+  for (const view of texts.keys()) {
+    const title = view.charAt(0).toUpperCase() + view.slice(1);
+    await choose(title);
+    await page.getByRole('heading', { level: 1, name: title }).waitFor({ state: 'attached' });
+    await until(`${view} settles`, async () => (await panels(page, 'loading').count()) === 0);
+    t.same(await barriersIn(page), [], view);
+  }
+  for (const name of ['Keys', 'app/', 'mode', 'Delete', 'Delete the key']) await choose(name);
+  await see('Deleted at');
+  t.equal(await stored('app/mode'), undefined);
+});
