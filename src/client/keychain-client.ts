@@ -267,7 +267,7 @@ export interface AuthClient {
   /** Needs the user root with the role root. */
   enable(options?: OperationOptions): Promise<void>;
   disable(options?: OperationOptions): Promise<void>;
-  /** Ends all tokens, by a new key for their signatures. Clients log in again by themselves. */
+  /** Invalidates all tokens, by a new key for their signatures. Clients log in again by themselves. */
   rotate(options?: OperationOptions): Promise<void>;
   /** A user without a password can not log in. */
   addUser(name: string, password?: string, options?: OperationOptions): Promise<void>;

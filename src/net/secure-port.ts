@@ -1,3 +1,4 @@
+import { constants } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { createServer as createTlsServer, type SecureVersion, type TlsOptions } from 'node:tls';
 import { noBytes } from '../base/bytes.js';
@@ -53,6 +54,8 @@ function terminator(
 ): TlsConnections['open'] {
   const context = (): TlsOptions => ({
     ...certificates?.contents,
+    // A resumed session does not show the CAs above its certificate, which may be revoked.
+    ...(certificates?.hasList && { secureOptions: constants.SSL_OP_NO_TICKET }),
     ...(keys && keyedOptions(keys)),
     ciphers,
     maxVersion,
@@ -81,7 +84,11 @@ function terminator(
   certificates?.whenChanged(() => server.setSecureContext(context()));
   return (socket, opened) => {
     const client = addressOf(socket);
-    opening.set(client, opened);
+    const ca = certificates?.contents.ca;
+    // A handshake that outlasts a change of the CAs has checked the former ones.
+    opening.set(client, (secure) =>
+      ca === certificates?.contents.ca ? opened(secure) : void secure.destroy(),
+    );
     socket.once('close', () => opening.delete(client));
     server.emit('connection', socket);
   };

@@ -99,6 +99,15 @@ t.test(
     const isListed = (name: string) =>
       list.has(new X509Certificate(readFileSync(join(dir, `${name}.crt`))));
     t.same(['former', 'admin'].map(isListed), [true, false]);
+    const line = (_: unknown, at: number) =>
+      `R\t400101000000Z\t250101000000Z\t${1_000 + at}\tunknown\t/CN=${at}\n`;
+    writeFileSync(join(dir, 'index'), Array.from({ length: 4_000 }, line).join(''));
+    writeFileSync(
+      join(dir, 'ca.cnf'),
+      '[ca]\ndefault_ca=own\n[own]\ndatabase=index\ndefault_md=default\n',
+    );
+    const long = openssl(dir, 'ca -config ca.cnf -gencrl -crldays 1 -cert ca.crt -keyfile ca.key');
+    t.doesNotThrow(() => revocationListIn(Buffer.from(long), 'long'), 'a list of 4,000');
     t.throws(() => revocationListIn(Buffer.from(''), 'empty'), /empty holds no revocation list/);
   },
 );

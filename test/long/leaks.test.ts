@@ -1,8 +1,11 @@
 /* The steps of docs/leaks.md, under writes. */
+
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
+import { get } from 'node:https';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { connect } from 'node:tls';
 import t, { type Test } from 'tap';
 import { addressOf } from '../../src/base/address.js';
@@ -113,7 +116,13 @@ await t.test('a new key for tokens ends the former ones, and watches go on', asy
   await watch.ready();
   const headers = { authorization: `Bearer ${await root.token()}` };
   t.equal((await lab.fetch('s2', '/v1/keys/s2', { headers })).status, 200);
+  const [ca, cert, key] = ['ca.crt', 'root.crt', 'root.key'].map((name) =>
+    readFileSync(file(`certs/${name}`)),
+  );
+  const url = `${lab.urlOf(lab.named('s2').http)}/v1/watch?key=after&progress=true`;
+  const [ofThief] = await once(get(url, { headers, ca, cert, key, agent: false }), 'response');
   t.equal((await run('auth', 'rotate')).code, 0);
+  t.match(await text(ofThief), 'TOKEN_INVALID', 'a watch that has only a token ends');
   t.match(await (await lab.fetch('s2', '/v1/keys/s2', { headers })).text(), 'TOKEN_INVALID');
   for (let round = 0; round < 5; round += 1) {
     const before = puts;
@@ -151,5 +160,5 @@ await t.test('no put has failed', async (t) => {
 
 await t.test('a server says that its own certificate is revoked', async (t) => {
   await run('certs', '--revoke', 's4');
-  await t.resolves(lab.logs('s4', /the own certificate for processes is revoked/));
+  await t.resolves(lab.logs('s4', /this server's certificate for processes is revoked/));
 });

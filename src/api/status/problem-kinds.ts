@@ -168,7 +168,7 @@ const rows = {
   'certificate-refused': {
     severity: 'unhealthy',
     meaning:
-      "A server's certificate is revoked. Or a renewed one is of no use between the processes, and is not in use.",
+      "A server's certificate is revoked, or the other servers would refuse its renewed one.",
   },
   'clock-differs': {
     severity: 'unhealthy',

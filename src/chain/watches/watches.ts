@@ -1,4 +1,5 @@
 import { assert } from '../../base/assert.js';
+import { equalBytes } from '../../base/bytes.js';
 import { type Clock, nextTurn, pause } from '../../base/clock.js';
 import { isDamage, KeychainError, overloaded } from '../../base/errors.js';
 import { watchesMax } from '../../base/memory-bounds.js';
@@ -211,9 +212,13 @@ export class Watches {
   appended(): void {
     const { users } = this.#options.state.ledger;
     if (this.#users === users) return;
+    // A claim does not keep the signature of its token.
+    const isRotated =
+      this.#users?.enabled === true && !equalBytes(this.#users.tokenKey, users.tokenKey);
     this.#users = users;
     if (!users.enabled) return;
     for (const stream of this.#streams) {
+      if (isRotated) for (const watch of stream.watches) this.#claims.delete(watch);
       stream.refuseSome((watch) => (watch.hasBegun ? this.#whyNotPermitted(watch) : undefined));
     }
   }

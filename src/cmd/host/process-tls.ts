@@ -180,7 +180,7 @@ function follow(
 ): void {
   const reportRevoked = (): void => {
     if (certificates.isRevoked)
-      log.error({ purpose }, `the own certificate for ${purpose} is revoked: replace it`);
+      log.error({ purpose }, `this server's certificate for ${purpose} is revoked: replace it`);
   };
   const read = async (): Promise<void> => {
     if (!(await certificates.look(faultOf))) return;
@@ -188,7 +188,16 @@ function follow(
     log.info({ purpose, until }, `new certificates for ${purpose}, until ${until}`);
     reportRevoked();
   };
+  const readList = async (): Promise<void> => {
+    if (!(await certificates.lookAtList())) return;
+    log.info({ purpose }, `a new revocation list for ${purpose}`);
+    reportRevoked();
+  };
   reportRevoked();
+  if (certificates.hasList)
+    followFiles(readList, (message) =>
+      log.error({ purpose }, `${message}; the former list stays in use`),
+    );
   followFiles(read, (message) =>
     log.error({ purpose }, `${message}; the former certificates stay in use`),
   );

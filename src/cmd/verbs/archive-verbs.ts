@@ -1,6 +1,6 @@
 import { snapshotMsMax } from '../../api/archive-relay.js';
 import { type PointReport, pointReport, timelineReport } from '../../api/status/archive.js';
-import { leaveDamage } from '../../base/errors.js';
+import { KeychainError, leaveDamage } from '../../base/errors.js';
 import { exitCodes } from '../../base/exit-codes.js';
 import { numberText } from '../../base/number-text.js';
 import { plain, say } from '../../base/terminal-text.js';
@@ -80,9 +80,9 @@ const verify = command('verify', {
     reading(url, flags, async (archive, bar) => {
       const timelines = timelinesNamed(await listTimelines(archive), flags.timeline);
       await checkKey(timelines);
-      // A wrong password must not wait for the end of a long check.
+      // A missing right must not wait for the end of a long check.
       await using cluster = flags.compare ? (await connectorAs(flags))() : undefined;
-      await cluster?.auth.status();
+      await cluster?.range({ prefix: '', limit: 1, keysOnly: true });
       const checks = timelines.map((timeline) => new Verification(timeline));
       for (const check of checks) {
         await check.checkSnapshots(bar('snapshot pieces checked'));
@@ -93,7 +93,12 @@ const verify = command('verify', {
       say(`${objects} objects checked: ${damage.length === 0 ? 'no' : 'found'} damage`);
       const drill = await (cluster
         ? compareWithCluster(timelines, cluster)
-        : restoreInMemory(timelines.at(-1) as Timeline));
+        : restoreInMemory(timelines.at(-1) as Timeline)
+      ).catch((error: unknown): Drill => {
+        // The damage matters more than why the rest has failed.
+        if (damage.length === 0) throw error;
+        return { state: undefined, failure: KeychainError.from(error).message };
+      });
       sayDrill(drill);
       const { state, failure, lagMs = null } = drill;
       const json = {
@@ -117,7 +122,9 @@ const verify = command('verify', {
 function sayDrill({ state, failure, lagMs }: Drill): void {
   if (state === undefined) return;
   const counts = `keys: ${numberText(state.keys)}, users: ${numberText(state.users)}`;
-  say(`restored ${pointText(state)} in ${state.seconds} s; ${counts}`);
+  say(
+    `restored ${pointText(state)} of timeline ${state.timeline} in ${state.seconds} s; ${counts}`,
+  );
   if (lagMs !== undefined && failure === undefined)
     say(
       `equal to the cluster at that revision; the archive is ${(lagMs / 1_000).toFixed(1)} s behind`,

@@ -186,7 +186,7 @@ export const auth = group('auth', 'Turn access control on or off.', [
     },
   }),
   clientCommand('rotate', {
-    help: 'End all tokens, by a new key for their signatures. Clients log in again.',
+    help: 'Invalidate all tokens, by a new key for their signatures. Clients log in again.',
     examples: ['auth rotate --user root'],
     run: ({ auth }, _, flags) => done(auth.rotate(), flags),
   }),

@@ -1,7 +1,7 @@
 import 'reflect-metadata';
 import { createPrivateKey, KeyObject, randomBytes, webcrypto } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { appendFile, mkdir, readFile, rename, writeFile } from 'node:fs/promises';
+import { appendFile, mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
 import {
@@ -36,7 +36,7 @@ export interface CertsFlags {
 /** Days for which the CA counts. */
 const authorityDays = 3_650;
 const listName = 'ca.crl';
-/** Has a line with the serial number and the name of each certificate. */
+/** Has a line with the serial number and the name of each certificate, and the serial number of its CA. */
 const issuedName = 'issued.txt';
 /** Every process also answers at these hosts, for clients on its own machine. */
 const here = ['localhost', '127.0.0.1', '::1'];
@@ -63,7 +63,7 @@ export async function makeCerts(
     ];
     await appendFile(
       join(dir, issuedName),
-      serials.map((each) => `${each} ${holder.commonName}\n`).join(''),
+      serials.map((each) => `${each} ${holder.commonName} ${authority.serial}\n`).join(''),
     );
     files.push(await write(dir, holder.commonName, pair));
   }
@@ -83,6 +83,27 @@ export async function revokeCerts(
       'BAD_REQUEST',
       `${dir} has no ca.crt: name the directory of the CA with --dir`,
     );
+  // A server may read the list meanwhile. The new file also keeps a second command out.
+  const [file, next] = [join(dir, listName), join(dir, `${listName}.new`)];
+  await writeFile(next, '', { flag: 'wx' }).catch((error: unknown) => {
+    const message = `${KeychainError.from(error).message}: if no other \`certs --revoke\` runs, delete that file`;
+    throw new KeychainError('BAD_REQUEST', message);
+  });
+  try {
+    const { text, count } = await listWith(names, dir);
+    await writeFile(next, text);
+    await rename(next, file);
+    return { file, count };
+  } catch (error) {
+    await rm(next, { force: true });
+    throw error;
+  }
+}
+
+async function listWith(
+  names: readonly string[],
+  dir: string,
+): Promise<{ readonly text: string; readonly count: number }> {
   const authority = await authorityIn(dir);
   const [file, issuedFile] = [join(dir, listName), join(dir, issuedName)];
   const lists = existsSync(file) ? listsIn(await readFile(file), file) : [];
@@ -101,7 +122,9 @@ export async function revokeCerts(
     : [];
   for (const given of names) {
     const name = given.replace(/^[a-z]+\//, '');
-    const noted = issued.flatMap(([serial = '', holder]) => (holder === name ? serial : []));
+    const noted = issued.flatMap(([serial = '', holder, ca]) =>
+      holder === name && ca === authority.serial ? serial : [],
+    );
     const serials = [...noted, ...(await serialInFile(dir, name, authority))];
     if (serials.length === 0) {
       const message = `the CA in ${dir} knows no certificate of ${name}, so nothing was revoked: check the name, or put the certificate there as ${name}.crt`;
@@ -114,10 +137,7 @@ export async function revokeCerts(
     revocationDate,
   }));
   const kept = others?.map((list) => pemOfList(list.rawData)) ?? [];
-  // A server may read this very file.
-  await writeFile(`${file}.new`, [...kept, await authority.listOf(entries)].join(''));
-  await rename(`${file}.new`, file);
-  return { file, count: entries.length };
+  return { text: [...kept, await authority.listOf(entries)].join(''), count: entries.length };
 }
 
 /** That of NAME.crt, if this CA has issued it. */
@@ -128,7 +148,12 @@ async function serialInFile(
 ): Promise<readonly string[]> {
   const file = join(dir, `${name}.crt`);
   if (name === 'ca' || !existsSync(file)) return [];
-  const [first] = certificatesIn(await readFile(file), file);
+  const [first] = await readFile(file)
+    .then((bytes) => certificatesIn(bytes, file))
+    .catch((error: unknown) => {
+      say(`${KeychainError.from(error).message}: its serial number is unknown`);
+      return [];
+    });
   const isOwn =
     first !== undefined && new X509Certificate(first.toString()).issuer === authority.name;
   return isOwn ? [first.serialNumber] : [];
@@ -309,6 +334,10 @@ export class Authority {
     this.#key = key;
     this.#algorithm = signing;
     this.#certificate = new X509Certificate(own.cert);
+  }
+
+  get serial(): string {
+    return this.#certificate.serialNumber;
   }
 
   get name(): string {

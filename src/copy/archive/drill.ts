@@ -87,6 +87,7 @@ async function compare(timeline: Timeline, cluster: Cluster): Promise<Drill> {
   const lacked =
     revision < newest.revision &&
     (await cluster.range({ ...probe, revision: revision + 1, withTime: true }));
+  // A log entry whose time is unknown is compacted, and so not recent.
   const lagMs = lacked ? Math.max(0, listedAt - (lacked.time ?? 0)) : 0;
   const differs = (how: string, key: Uint8Array): Drill => ({
     state,

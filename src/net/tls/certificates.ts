@@ -44,14 +44,13 @@ interface Loaded {
   /** The own certificate. */
   readonly leaf: X509Certificate | undefined;
   readonly trusted: readonly X509Certificate[];
-  readonly revoked: RevocationList | undefined;
   readonly contents: Contents;
   readonly context: SecureContext;
   /** Milliseconds since 1970 at which the first of the certificates expires. */
   readonly expiresAt: number;
 }
 
-const kinds = ['cert', 'key', 'ca', 'crl'] as const;
+const kinds = ['cert', 'key', 'ca'] as const;
 const block = /-----BEGIN CERTIFICATE-----[\s\S]+?-----END CERTIFICATE-----/g;
 
 /** The certificate of a process, and the CAs that it trusts. They follow their files. */
@@ -61,6 +60,7 @@ export class Certificates {
   /** The open connections whose other end has a trusted certificate. */
   readonly #admitted = new Set<TLSSocket>();
   #loaded: Loaded;
+  #list: { readonly bytes: Buffer; readonly revoked: RevocationList | undefined } | undefined;
   /** The files hold a certificate that `look` has refused. The next start would refuse it, too. */
   hasRefused = false;
   /** For the certificates of `ca`. */
@@ -74,6 +74,7 @@ export class Certificates {
       files,
       kinds.map((kind) => readNow(files[kind])),
     );
+    this.#takeList(readNow(files.crl));
   }
 
   /** For the next connections. */
@@ -91,8 +92,12 @@ export class Certificates {
 
   /** Is the own certificate on the own list? */
   get isRevoked(): boolean {
-    const { leaf, revoked } = this.#loaded;
-    return leaf !== undefined && revoked?.has(leaf) === true;
+    const { leaf } = this.#loaded;
+    return leaf !== undefined && this.#isListed([leaf]);
+  }
+
+  get hasList(): boolean {
+    return this.#list !== undefined;
   }
 
   /**
@@ -101,8 +106,7 @@ export class Certificates {
    */
   admit(socket: TLSSocket): string | undefined {
     if (!socket.authorized) return undefined;
-    const { revoked } = this.#loaded;
-    if (revoked !== undefined && chainOf(socket).some(revoked.has)) return 'it is revoked';
+    if (this.hasList && this.#isListed(chainOf(socket))) return 'it is revoked';
     this.#admitted.add(socket.once('close', () => this.#admitted.delete(socket)));
     return undefined;
   }
@@ -135,24 +139,38 @@ export class Certificates {
     const before = this.#loaded;
     this.#loaded = loaded;
     for (const then of this.#whenChanged) then();
-    this.#closeRefused(before);
+    const { trusted } = loaded;
+    if (before.trusted.some(({ raw }) => !trusted.some((each) => each.raw.equals(raw))))
+      this.#closeWhere((chain) => !leadsTo(chain, trusted));
     return true;
   }
 
-  #closeRefused(before: Loaded): void {
-    const { trusted, revoked } = this.#loaded;
-    const hasLostCa = before.trusted.some(
-      ({ raw }) => !trusted.some((each) => each.raw.equals(raw)),
-    );
-    if (!hasLostCa && revoked === undefined) return;
+  /** As `look`, for the revocation list. A bad certificate must not hold up a revocation. */
+  async lookAtList(): Promise<boolean> {
+    const hasChanged = this.#takeList(await readLater(this.#files.crl));
+    if (hasChanged) this.#closeWhere((chain) => this.#isListed(chain));
+    return hasChanged;
+  }
+
+  #takeList(bytes: Buffer | undefined): boolean {
+    if (bytes === undefined || this.#list?.bytes.equals(bytes)) return false;
+    const { listIn, crl = '' } = this.#files;
+    this.#list = { bytes, revoked: listIn?.(bytes, crl) };
+    return true;
+  }
+
+  #isListed(chain: readonly Parameters<RevocationList['has']>[0][]): boolean {
+    return chain.some((each) => this.#list?.revoked?.has(each));
+  }
+
+  #closeWhere(isRefused: (chain: ReturnType<typeof chainOf>) => boolean): void {
     // Many connections share a certificate, and a signature takes long to check.
     const verdicts = new Map<string, boolean>();
     for (const socket of this.#admitted) {
       const chain = chainOf(socket);
-      const isRefused = (): boolean =>
-        chain.some((each) => revoked?.has(each)) || (hasLostCa && !leadsTo(chain, trusted));
       const name = chain.map(({ fingerprint256 }) => fingerprint256).join();
-      if (chain.length > 0 && verdicts.getOrInsertComputed(name, isRefused)) socket.destroy();
+      if (chain.length > 0 && verdicts.getOrInsertComputed(name, () => isRefused(chain)))
+        socket.destroy();
     }
   }
 }
@@ -198,8 +216,7 @@ function isValidNow(certificate: X509Certificate | undefined): boolean {
 }
 
 function load(files: CertificateFiles, read: readonly (Buffer | undefined)[]): Loaded {
-  const [certBytes, keyBytes, caBytes, listBytes] = read;
-  const revoked = listBytes && files.listIn?.(listBytes, nameOf(files, 'crl'));
+  const [certBytes, keyBytes, caBytes] = read;
   const own = certBytes && certificatesIn(certBytes, nameOf(files, 'cert'));
   const trusted = caBytes && certificatesIn(caBytes, nameOf(files, 'ca'));
   const key = keyBytes && keyIn(keyBytes, nameOf(files, 'key'));
@@ -222,7 +239,6 @@ function load(files: CertificateFiles, read: readonly (Buffer | undefined)[]): L
       read,
       leaf,
       trusted: trusted ?? [],
-      revoked,
       contents,
       context,
       expiresAt: Math.min(...ends),

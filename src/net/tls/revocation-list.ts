@@ -19,7 +19,10 @@ export function listsIn(bytes: Buffer, path: string): readonly X509Crl[] {
     throw new KeychainError('BAD_REQUEST', message);
   }
   try {
-    return (blocks ?? [new Uint8Array(bytes)]).map((each) => new X509Crl(each));
+    // By default the parser stops at about 3,000 entries.
+    return (blocks ?? [new Uint8Array(bytes)]).map(
+      (each) => new X509Crl(each, { berOptions: { maxNodes: bytes.length } }),
+    );
   } catch (error) {
     const message = `the revocation list in ${path} is damaged: ${(error as Error).message}`;
     throw new KeychainError('BAD_REQUEST', message);
