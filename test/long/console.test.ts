@@ -114,7 +114,7 @@ async function meetsFasterClient(t: Test, { page, client, see }: Scene): Promise
   await page.getByRole('button', { name: 'Save' }).click();
   await see('Another client was faster');
   t.equal(await page.getByRole('textbox', { name: 'Stored now' }).textContent(), 'blue');
-  t.equal(await page.getByRole('textbox', { name: 'Yours' }).textContent(), 'light');
+  t.equal(await page.getByRole('textbox', { name: 'Value' }).textContent(), 'light');
   t.same(await barriersIn(page), []);
   await page.getByRole('button', { name: 'Store mine' }).click();
   await see(`Saved as revision ${first + 2}.`);
@@ -164,7 +164,7 @@ async function fitsDarkPhone(t: Test, { page }: Scene): Promise<void> {
     Keys: 'All keys',
     Changes: 'Undo…',
     Writes: 'Slow and',
-    Locks: 'Locks and elections',
+    Locks: 'Locks, elections and barriers',
     Watches: 'Open watches',
   };
   for (const [name, text] of Object.entries(texts)) {

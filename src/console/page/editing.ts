@@ -33,6 +33,8 @@ export interface Editing {
     | undefined;
   /** A save has met that change, and stored nothing. */
   readonly isRefused: boolean;
+  /** The newest value that the page knows of. */
+  readonly theirs: Stored | undefined;
   write(value: Uint8Array): void;
   /** Goes back to the stored value. */
   discard(): void;
@@ -79,7 +81,7 @@ export function useEditing({ name, stored, takeDraft, reload }: EditingOptions):
     storedRevision,
     takeDraft,
   );
-  const [isRefused, setRefused] = useState(false);
+  const [refusal, setRefusal] = useState<Extract<Outcome, { type: 'changed' }>>();
   const [done, setDone] = useState<Editing['done']>();
   const action = useAction();
   /** The value of a save that may have been stored, although no answer has said so. */
@@ -95,7 +97,7 @@ export function useEditing({ name, stored, takeDraft, reload }: EditingOptions):
       sent.current = undefined;
       saved(value, outcome.revision);
     }
-    setRefused(outcome.type !== 'done');
+    setRefusal(outcome.type === 'done' ? undefined : outcome);
     finish('Saved as', outcome);
   };
   const saveOver = (revision: number): void =>
@@ -106,6 +108,7 @@ export function useEditing({ name, stored, takeDraft, reload }: EditingOptions):
       sent.current = earlier;
       settle(value, outcome);
     });
+  const theirs = refusal === undefined || isOutdated ? stored : refusal.theirs;
   const isNewer = isOutdated && !action.isWaiting;
   const isOwn = isNewer && stored && sent.current && compareKeys(stored.value, sent.current) === 0;
   const own = isOwn ? sent.current : undefined;
@@ -123,18 +126,19 @@ export function useEditing({ name, stored, takeDraft, reload }: EditingOptions):
     action,
     done,
     isBehind: isNewer && own === undefined,
-    isRefused: isRefused && isChanged && own === undefined,
+    theirs,
+    isRefused: refusal !== undefined && isChanged && own === undefined,
     write: (next) => setDraft({ value: next, base }),
     discard: () => {
       setDraft(undefined);
-      setRefused(false);
+      setRefusal(undefined);
       sent.current = undefined;
       reload();
     },
     save: () => {
       if (isChanged && !action.isWaiting) saveOver(base);
     },
-    insist: () => saveOver(storedRevision),
+    insist: () => saveOver(theirs?.revision ?? 0),
     remove: (revision) =>
       action.run(async () => {
         const outcome = await remove(name, revision);

@@ -5,7 +5,6 @@ import { numberText } from './numbers.js';
 import { ErrorNote } from './panel.js';
 import { Question } from './parts.js';
 import { linkTo } from './place.js';
-import type { Stored } from './stored.js';
 import { mayDiscard } from './unsaved.js';
 import { Diff, DownloadButton, UploadButton, Value } from './value-view.js';
 
@@ -21,7 +20,7 @@ export function ValueEditor(props: EditingOptions) {
     <div class="editor">
       {stored === undefined && <p class="hint">There is no such key now. Saving creates it.</p>}
       <Value value={value} onChange={editing.write} onSave={editing.save} />
-      {(isBehind || isRefused) && <Conflict editing={editing} theirs={stored} />}
+      {(isBehind || isRefused) && <Conflict editing={editing} />}
       <ErrorNote error={action.error} />
       <div class="buttons">
         <button
@@ -106,13 +105,8 @@ export function FormatButton({
 }
 
 /** Another client has changed the key. The editor above stays open, so that the user can merge the two values. */
-function Conflict({
-  editing,
-  theirs,
-}: {
-  readonly editing: Editing;
-  readonly theirs: Stored | undefined;
-}) {
+function Conflict({ editing }: { readonly editing: Editing }) {
+  const { theirs } = editing;
   return (
     <section class="conflict">
       <p role="alert">
