@@ -1,7 +1,7 @@
 import type { Clock } from '../base/clock.js';
 import { isUnanswered, KeychainError } from '../base/errors.js';
 import type { LoginResponse } from '../gen/keychaindb/v1/kv.js';
-import { isMendedByLogin } from '../model/auth/token.js';
+import { isMendedByLogin, isVoidToken, voidTokens } from '../model/auth/token.js';
 import { pauseUnless, unlessAborted } from './cancellation.js';
 
 /** Milliseconds before a login that got no answer is tried again. */
@@ -30,11 +30,12 @@ export class Login {
 
   readonly token = (): string | undefined => this.#token;
 
-  /** Does some work as the user; once more if the token was too old. */
+  /** Does some work as the user; again if the token was too old. */
   async during<Result>(
     work: () => Promise<Result>,
     stillWaits: StillWaits,
     signal?: AbortSignal,
+    logins = 0,
   ): Promise<Result> {
     await (signal
       ? unlessAborted(signal, async () => this.ready(stillWaits))
@@ -46,18 +47,27 @@ export class Login {
       // The error of a cancelled write says whether it may have been applied.
       if (signal?.aborted) throw thrown;
       const isEnabling = await unlessAborted(signal, () =>
-        this.#prepareRetry(thrown, token, stillWaits),
+        this.#prepareRetry(thrown, token, stillWaits, logins),
       );
-      return isEnabling ? this.during(work, stillWaits, signal) : work();
+      return this.during(work, stillWaits, signal, isEnabling ? logins : logins + 1);
     }
   }
 
-  /** As `renewToken`. True: users are being enabled, and there is no token yet. The next refusal is then worth another login. */
+  /**
+   * As `renewToken`. True: users are being enabled, and there is no token yet. The next refusal is then worth another login.
+   * @param logins that this work has caused already
+   */
   async #prepareRetry(
     refusal: unknown,
     refused: string | undefined,
     stillWaits: StillWaits,
+    logins: number,
   ): Promise<boolean> {
+    if (logins > 0) {
+      const isVoid = refusal instanceof KeychainError && isVoidToken(refusal.reason);
+      if (!isVoid || logins === voidTokens.loginsMax) throw refusal;
+      await pauseUnless(this.#clock, logins * voidTokens.pauseMs, this.#closed);
+    }
     await this.renewToken(refusal, refused, stillWaits);
     // The head demands a user a moment before the other nodes take logins.
     const isEnabling = refused === undefined && this.#token === undefined && stillWaits();
@@ -70,10 +80,9 @@ export class Login {
    * The returned function resolves when another attempt may pass, and otherwise rejects.
    */
   forWriteInDoubt(stillWaits: StillWaits): (refusal: KeychainError) => Promise<void> {
-    let [token, mayLogIn] = [this.#token, true];
+    let [token, logins] = [this.#token, 0];
     return async (refusal) => {
-      if (!mayLogIn) throw refusal;
-      mayLogIn = await this.#prepareRetry(refusal, token, stillWaits);
+      if (!(await this.#prepareRetry(refusal, token, stillWaits, logins))) logins += 1;
       token = this.#token;
     };
   }

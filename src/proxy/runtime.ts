@@ -402,7 +402,7 @@ class RunningProxy implements ProxyHandle {
     if (replacement !== undefined) {
       void replacement.then((again) => {
         if ('operation' in again)
-          void this.#route(again, caller.edge, undefined, caller.client).then(caller.answer);
+          void this.#route(again, caller.edge, caller.resend, caller.client).then(caller.answer);
         else this.#finish(caller, again);
       });
     } else this.#finish(caller, result);

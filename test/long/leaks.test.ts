@@ -124,9 +124,9 @@ await t.test('a new key for tokens ends the former ones, and watches go on', asy
   t.equal((await run('auth', 'rotate')).code, 0);
   t.match(await text(ofThief), 'TOKEN_INVALID', 'a watch that has only a token ends');
   t.match(await (await lab.fetch('s2', '/v1/keys/s2', { headers })).text(), 'TOKEN_INVALID');
-  for (let round = 0; round < 5; round += 1) {
+  for (let round = 0; round < 30; round += 1) {
     const before = puts;
-    await until('the writers go on', () => puts > before + 200);
+    await until('the writers go on', () => puts > before + 60);
     await root.auth.rotate();
   }
   const { revision } = await root.put('after', '');

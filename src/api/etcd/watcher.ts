@@ -3,6 +3,7 @@ import type { ResponseHeader } from '../../gen/etcdserverpb/header.js';
 import { type WatchCreateRequest, WatchResponse } from '../../gen/etcdserverpb/watch.js';
 import type { KeyChange, WatchStart } from '../../gen/keychaindb/v1/kv.js';
 import type { Event } from '../../gen/mvccpb/kv.js';
+import { isVoidToken } from '../../model/auth/token.js';
 import type { OpenWatch, Watching, WatchReader } from '../../rpc/retry/watches.js';
 import { onceForItems, sharingList, unsharedBytesMax } from '../../rpc/streams/shared-encoding.js';
 import { byRevision, bytesOfChanges, partsOf } from '../../rpc/streams/watch-parts.js';
@@ -145,7 +146,7 @@ export class Watcher implements WatchReader, Positioned {
   refuse(error: KeychainError): void {
     const { id, header, sender, ended, lost } = this.#options;
     // A void token ends all watches of the stream alike. The token was valid when they began, so the client resumes them, and logs in again.
-    const isVoid = error.reason === 'TOKEN_REVOKED' || error.reason === 'TOKEN_INVALID';
+    const isVoid = isVoidToken(error.reason);
     if (error.status === 'UNAVAILABLE' || isVoid) {
       lost(isVoid ? resumedAfter(toEtcdError(error)) : error);
       return;

@@ -1,5 +1,5 @@
 import { noBytes } from '../../base/bytes.js';
-import type { Clock } from '../../base/clock.js';
+import { type Clock, pause } from '../../base/clock.js';
 import { deadlineMsDefault } from '../../base/limits.js';
 import type { Random } from '../../base/random.js';
 import type {
@@ -8,7 +8,7 @@ import type {
   OperationResult,
   WatchStart,
 } from '../../gen/keychaindb/v1/kv.js';
-import { isMendedByLogin } from '../../model/auth/token.js';
+import { isMendedByLogin, isVoidToken, voidTokens } from '../../model/auth/token.js';
 import { whyNotCertified } from '../../model/operations/login.js';
 import { askedOf } from '../../model/operations/lookup.js';
 import { type Call, type Connection, callerWaits } from '../../rpc/call.js';
@@ -159,8 +159,20 @@ export class Logins {
     const sent = this.withToken(asked);
     if (user === undefined) return route(sent, edge, undefined, client);
     const beganAt = clock.monotonic();
-    const resend: Resend = (result) =>
-      isOfNobody(result) ? this.#users.named(user, sent, beganAt, result) : undefined;
+    let [last, logins] = [sent, 0];
+    const logIn = async (refused: OperationResult): Promise<Operation | OperationResult> => {
+      if (logins > 1) await pause(clock, (logins - 1) * voidTokens.pauseMs);
+      const again = await this.#users.named(user, { ...sent, token: last.token }, beganAt, refused);
+      if ('operation' in again) last = again;
+      return again;
+    };
+    const resend: Resend = (result) => {
+      const isVoid = result.result?.$case === 'error' && isVoidToken(result.result.value.reason);
+      const helps = logins === 0 ? isOfNobody(result) : isVoid && logins < voidTokens.loginsMax;
+      if (!helps) return undefined;
+      logins += 1;
+      return logIn(result);
+    };
     return route(sent, edge, resend, client);
   }
 }

@@ -4,6 +4,7 @@ import { KeychainError } from '../../base/errors.js';
 import { checkedSize, measure } from '../../base/message-check.js';
 import type { Random } from '../../base/random.js';
 import { type WatchRequest, type WatchResponse, WatchStart } from '../../gen/keychaindb/v1/kv.js';
+import { isVoidToken } from '../../model/auth/token.js';
 import type { Channel, ChannelHandler } from '../streams/channel.js';
 import { fromOperationError } from '../streams/operation-error.js';
 import type { WatchMemory } from '../streams/send-window.js';
@@ -456,12 +457,11 @@ export class ResumingWatches implements Watching {
     this.#byId.delete(watch.id);
     this.#take(watch);
     const isEarly = clock.monotonic() - watch.renewedAt < earlyMs;
-    watch.earlyRefusals = isEarly ? watch.earlyRefusals + 1 : 0;
+    watch.earlyRefusals = isEarly && !watch.isAccepted ? watch.earlyRefusals + 1 : 0;
     watch.isRenewing = true;
     try {
       if (watch.login === undefined || watch.earlyRefusals === earlyRefusalsMax) throw refusal;
-      if (isEarly && /^TOKEN_(REVOKED|INVALID)$/.test(refusal.reason))
-        await pause(clock, revokedPauseMs);
+      if (isEarly && isVoidToken(refusal.reason)) await pause(clock, revokedPauseMs);
       await watch.login.renewToken(refusal, watch.token, () => this.#watches.has(watch));
     } catch (thrown) {
       if (this.#watches.delete(watch)) watch.reader.refuse(KeychainError.from(thrown));
