@@ -181,3 +181,8 @@ export function tooManyItems(limit: number): KeychainError {
   const message = `the request has more than ${limit} items, which is the limit at this server's memory: send fewer at once`;
   return new KeychainError('REQUEST_TOO_LARGE', message, { limit: String(limit) });
 }
+
+/** The token was valid once, or elsewhere, and it has not expired. */
+export function isVoidToken(reason: string): boolean {
+  return reason === 'TOKEN_INVALID' || reason === 'TOKEN_REVOKED';
+}

@@ -1,7 +1,7 @@
 import type { Clock } from '../base/clock.js';
-import { isUnanswered, KeychainError } from '../base/errors.js';
+import { isUnanswered, isVoidToken, KeychainError } from '../base/errors.js';
 import type { LoginResponse } from '../gen/keychaindb/v1/kv.js';
-import { isMendedByLogin, isVoidToken, voidTokens } from '../model/auth/token.js';
+import { isMendedByLogin, voidTokens } from '../model/auth/token.js';
 import { pauseUnless, unlessAborted } from './cancellation.js';
 
 /** Milliseconds before a login that got no answer is tried again. */

@@ -1,9 +1,8 @@
-import type { KeychainError } from '../../base/errors.js';
+import { isVoidToken, type KeychainError } from '../../base/errors.js';
 import type { ResponseHeader } from '../../gen/etcdserverpb/header.js';
 import { type WatchCreateRequest, WatchResponse } from '../../gen/etcdserverpb/watch.js';
 import type { KeyChange, WatchStart } from '../../gen/keychaindb/v1/kv.js';
 import type { Event } from '../../gen/mvccpb/kv.js';
-import { isVoidToken } from '../../model/auth/token.js';
 import type { OpenWatch, Watching, WatchReader } from '../../rpc/retry/watches.js';
 import { onceForItems, sharingList, unsharedBytesMax } from '../../rpc/streams/shared-encoding.js';
 import { byRevision, bytesOfChanges, partsOf } from '../../rpc/streams/watch-parts.js';

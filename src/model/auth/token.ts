@@ -81,10 +81,6 @@ export function isMendedByLogin(reason: string): boolean {
 /** The head refuses a token from the moment that it stages a change (R28). Until that has arrived, other nodes still hand out such tokens. */
 export const voidTokens = { loginsMax: 4, pauseMs: 100 } as const;
 
-export function isVoidToken(reason: string): boolean {
-  return reason === 'TOKEN_INVALID' || reason === 'TOKEN_REVOKED';
-}
-
 /** The user that a token names, for logs: nothing is checked. '': there is none. */
 export function userIn(token: string | undefined): string {
   const [, , name = ''] = form.exec(token ?? '') ?? [];

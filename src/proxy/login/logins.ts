@@ -1,5 +1,6 @@
 import { noBytes } from '../../base/bytes.js';
 import { type Clock, pause } from '../../base/clock.js';
+import { isVoidToken } from '../../base/errors.js';
 import { deadlineMsDefault } from '../../base/limits.js';
 import type { Random } from '../../base/random.js';
 import type {
@@ -8,7 +9,7 @@ import type {
   OperationResult,
   WatchStart,
 } from '../../gen/keychaindb/v1/kv.js';
-import { isMendedByLogin, isVoidToken, voidTokens } from '../../model/auth/token.js';
+import { isMendedByLogin, voidTokens } from '../../model/auth/token.js';
 import { whyNotCertified } from '../../model/operations/login.js';
 import { askedOf } from '../../model/operations/lookup.js';
 import { type Call, type Connection, callerWaits } from '../../rpc/call.js';

@@ -1,10 +1,9 @@
 import { equalBytes, toHex } from '../../base/bytes.js';
 import { type Cancel, type Clock, pause } from '../../base/clock.js';
-import { KeychainError } from '../../base/errors.js';
+import { isVoidToken, KeychainError } from '../../base/errors.js';
 import { checkedSize, measure } from '../../base/message-check.js';
 import type { Random } from '../../base/random.js';
 import { type WatchRequest, type WatchResponse, WatchStart } from '../../gen/keychaindb/v1/kv.js';
-import { isVoidToken } from '../../model/auth/token.js';
 import type { Channel, ChannelHandler } from '../streams/channel.js';
 import { fromOperationError } from '../streams/operation-error.js';
 import type { WatchMemory } from '../streams/send-window.js';

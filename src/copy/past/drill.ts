@@ -7,10 +7,10 @@ import { archiveLagMsMax } from '../../base/timing.js';
 import type { KeychainClient } from '../../client/keychain-client.js';
 import type { RangeEntry } from '../../gen/keychaindb/v1/kv.js';
 import { KeySelection } from '../../model/operations/key-selection.js';
-import { timelineOf } from './layout.js';
-import { locate } from './locate.js';
-import { readSelected } from './reader.js';
-import { Timeline } from './timeline.js';
+import { timelineOf } from '../archive/layout.js';
+import { locate } from '../archive/locate.js';
+import { readSelected } from '../archive/reader.js';
+import { Timeline } from '../archive/timeline.js';
 
 /* Builds the newest state of an archive as a restore does, and compares it with a cluster. It writes nothing, and keeps no value. */
 
