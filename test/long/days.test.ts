@@ -1,4 +1,4 @@
-/* Days on real servers. Their delays are printed: long/sim/bad-links has the limits on time. `node dist/tools/lab/days.js` runs many random ones. */
+/* Days on real servers. `node dist/tools/lab/days.js` runs many random ones. */
 import t from 'tap';
 import { Network } from '../../tools/lab/processes/network.js';
 import type { ClusterPlan } from '../../tools/lab/runner/run/plan.js';
@@ -15,15 +15,13 @@ function runDay(
   cluster: ClusterPlan = {},
   healSeconds = 90,
 ): Promise<Report> {
-  return runPlan({ seed: 1, cluster, faults, settings: { healSeconds, limits: false } });
+  return runPlan({ seed: 1, cluster, faults, settings: { healSeconds } });
 }
 
-t.jobs = 2;
-
+// One day at a time: two of them on two cores miss the limits on delays.
 for (const events of Object.values(fixedDays)) {
   t.test(`three servers keep every write through ${events}`, { skip }, async (t) => {
-    const { outcome, story, figures } = await runDay(events);
-    t.comment(figures.join('; '));
+    const { outcome, story } = await runDay(events);
     t.equal(outcome, 'ok', 'the others go on', { story });
   });
 }
@@ -31,7 +29,7 @@ for (const events of Object.values(fixedDays)) {
 t.test('the servers keep every write through a random day', { skip }, async (t) => {
   const { code, output } = await runCommand(
     'days',
-    '--days=1 --products=keychaindb --heal-seconds=90 --no-limits',
+    '--days=1 --products=keychaindb --heal-seconds=90',
   );
   t.equal(code, 0, 'the output has the seed', { output });
 });
