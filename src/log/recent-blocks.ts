@@ -1,63 +1,80 @@
+import { copyOf } from '../base/bytes.js';
 import { memoryBounds } from '../base/memory-bounds.js';
 import { decodeBlock, type LogBlock } from './block.js';
 
-/** Bytes of newest blocks kept in memory, so that a follower that keeps up reads no disk. */
+/** Bytes of the ring of older blocks, so that a follower that keeps up reads no disk. */
 export const recentBytesMax = memoryBounds.recentBlocks.all;
-/** The number of these blocks: a small block keeps a buffer of 64 KiB alive, which it shares with other messages. */
+/** The number of blocks that are on the disk, too. */
 export const recentBlocksMax = 256;
-/** The newest block keeps its decoded entries, and so do earlier blocks up to this many bytes. */
+/** The newest block stays as it came, and so do earlier blocks up to this many bytes. */
 const decodedBytesMax = 128 << 10;
 
-interface Recent {
-  readonly bytes: Uint8Array;
+/** A block in the ring. */
+interface Copied {
   /** Log indexes of the entry before the block, and of its last entry. */
   readonly previous: number;
   readonly end: number;
-  decoded: LogBlock | undefined;
+  /** Counts on when the ring begins again. */
+  readonly at: number;
+  readonly length: number;
 }
 
 /**
- * The newest blocks of a log, durable or not, without gaps: a reader that keeps up reads no disk. Most of them are kept as bytes,
- * because decoded entries take more memory than their bytes, and the garbage collector has to move each entry that lives long.
+ * The newest blocks of a log, durable or not, without gaps: a reader that keeps up reads no disk. Most of them are copies in one ring.
+ * So the entries and buffers of a block die young, and need no full garbage collection (decision 62).
  */
 export class RecentBlocks {
+  /** Oldest first, and before all decoded ones. */
+  #copied: Copied[] = [];
+  #ring: Uint8Array | undefined;
+  #ringEnd = 0;
   /** Oldest first. */
-  readonly #blocks: Recent[] = [];
-  #bytes = 0;
-  /** The blocks that still have their entries, oldest first. */
-  readonly #decoded: Recent[] = [];
+  readonly #decoded: LogBlock[] = [];
   #decodedBytes = 0;
 
   /** @param synced later blocks always stay, because the disk does not have them */
   add(block: LogBlock, synced: number): void {
-    const { bytes, previous, end } = block;
-    while (this.#decodedBytes > decodedBytesMax) {
-      const oldest = this.#decoded.shift() as Recent;
-      this.#decodedBytes -= oldest.bytes.byteLength;
-      oldest.decoded = undefined;
+    const decoded = this.#decoded;
+    for (let [oldest] = decoded; oldest && oldest.end.index <= synced; [oldest] = decoded) {
+      if (this.#decodedBytes <= decodedBytesMax && decoded.length < recentBlocksMax) break;
+      decoded.shift();
+      this.#decodedBytes -= oldest.bytes.length;
+      this.#copy(oldest);
     }
-    const recent = { bytes, previous: previous.index, end: end.index, decoded: block };
-    this.#blocks.push(recent);
-    this.#bytes += bytes.byteLength;
-    this.#decoded.push(recent);
-    this.#decodedBytes += bytes.byteLength;
-    while (this.#bytes > recentBytesMax || this.#blocks.length > recentBlocksMax) {
-      if ((this.#blocks[0] as Recent).end > synced) break;
-      this.#bytes -= (this.#blocks.shift() as Recent).bytes.byteLength;
-    }
+    decoded.push(block);
+    this.#decodedBytes += block.bytes.length;
+    this.#copied.splice(0, this.#copied.length + decoded.length - recentBlocksMax);
+  }
+
+  #copy({ bytes, previous, end }: LogBlock): void {
+    const { length } = bytes;
+    const free = recentBytesMax - (this.#ringEnd % recentBytesMax);
+    // A block lies in one piece.
+    const at = this.#ringEnd + (length > free ? free : 0);
+    this.#ringEnd = at + length;
+    const copied = this.#copied;
+    copied.push({ previous: previous.index, end: end.index, at, length });
+    while ((copied[0]?.at ?? Infinity) < this.#ringEnd - recentBytesMax) copied.shift();
+    if (copied.length === 0) return;
+    this.#ring ??= new Uint8Array(recentBytesMax);
+    this.#ring.set(bytes, at % recentBytesMax);
   }
 
   cutAfter(index: number): void {
-    while ((this.#blocks.at(-1)?.end ?? 0) > index) {
-      this.#bytes -= this.#blocks.pop()?.bytes.byteLength ?? 0;
-    }
+    while ((this.#decoded.at(-1)?.end.index ?? 0) > index)
+      this.#decodedBytes -= this.#decoded.pop()?.bytes.length ?? 0;
+    this.#copied = this.#copied.filter(({ end }) => end <= index);
   }
 
   /** The block with the entry after this index; undefined: it is not in memory. */
   after(index: number): LogBlock | undefined {
     // Most readers are at the end.
-    const recent = this.#blocks.findLast(({ previous }) => previous <= index);
-    if (recent === undefined || recent.end <= index) return undefined;
-    return recent.decoded ?? decodeBlock(recent.bytes);
+    const decoded = this.#decoded.findLast(({ previous }) => previous.index <= index);
+    if (decoded !== undefined) return decoded.end.index > index ? decoded : undefined;
+    const copied = this.#copied.findLast(({ previous }) => previous <= index);
+    if (this.#ring === undefined || copied === undefined || copied.end <= index) return undefined;
+    const at = copied.at % recentBytesMax;
+    // The reader may keep the block for longer than the ring does.
+    return decodeBlock(copyOf(this.#ring.subarray(at, at + copied.length)));
   }
 }
