@@ -1,5 +1,4 @@
 import { KeychainError, reasonStatus } from '../base/errors.js';
-import type { Random } from '../base/random.js';
 import type { NodeVitals } from '../gen/keychaindb/v1/coordinator.js';
 import type {
   Operation,
@@ -24,13 +23,11 @@ import { indexBound } from './protocol/writes/space.js';
 import { type SenderOf, sendersAt } from './requests/authors.js';
 import { type Pending, PendingRequests, resultOf } from './requests/pending.js';
 import { Reads } from './requests/reads.js';
-import { Writes } from './requests/writes.js';
+import { Writes, type WritesOptions } from './requests/writes.js';
 import type { NodeTracing } from './telemetry/tracing.js';
 import { Watches } from './watches/watches.js';
 
-export interface ServingOptions extends SharedOptions {
-  readonly random: Random;
-}
+export type ServingOptions = SharedOptions & WritesOptions;
 
 type ServingEffect = OfKind<
   ChainEffect,
@@ -74,7 +71,7 @@ export class Serving {
     const parts = { ...context, tickets: this.#tickets };
     this.#pending = new PendingRequests(parts, (of, result) => tracing.answered(of, result));
     this.reads = new Reads(parts, this.#pending);
-    this.writes = new Writes(parts, this.#pending, options);
+    this.writes = new Writes(parts, this.#pending, this.reads, options);
     this.watches = new Watches({ ...parts, history: versions, traces: tracing, usage });
   }
 

@@ -71,7 +71,14 @@ export interface ClusterList {
 export interface NodeConfig
   extends Pick<
     NodeOptions,
-    'join' | 'spare' | 'compaction' | 'compare' | 'settings' | 'sessionSilenceMs' | 'indexPageBytes'
+    | 'join'
+    | 'spare'
+    | 'compaction'
+    | 'compare'
+    | 'settings'
+    | 'sessionSilenceMs'
+    | 'indexPageBytes'
+    | 'busyReadsPerMs'
   > {
   readonly dataDir: string;
   readonly zone?: string | undefined;

@@ -75,7 +75,10 @@ async function requestsOfB(
   };
   const pending = new PendingRequests(parts, () => undefined);
   const reads: Reads = new Reads(parts, pending);
-  const writes = new Writes(parts, pending, { random: systemRandom, settings: nodeDefaults });
+  const writes = new Writes(parts, pending, reads, {
+    random: systemRandom,
+    settings: nodeDefaults,
+  });
   /** Takes operations that came together. Returns the reasons of their answers. */
   const askAt = (now: number, ...operations: readonly Operation[]): string[] => {
     const answers: string[] = [];

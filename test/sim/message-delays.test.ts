@@ -45,3 +45,12 @@ t.test('with three servers a put waits for 3.3 messages on average', async (t) =
 t.test('with five servers a put waits for 5.6 messages on average', async (t) => {
   t.same(await delays(await farApart(5)), [5, 6, 6, 6, 5]);
 });
+
+t.test('a put waits at most 30 ms for the larger block before it', async (t) => {
+  const scenario = await farApart(3);
+  const [head] = scenario.serving();
+  const { clients } = head?.machine.roles.find(({ kind }) => kind === 'proxy') ?? {};
+  for (let n = 0; n < 8; n += 1) void clients?.run(KVService.put.path, put, { timeoutMs: 5_000 });
+  await scenario.until(scenario.cluster.schedule.now + 10);
+  t.equal(head && (await delaysAt(scenario, head)), 3);
+});

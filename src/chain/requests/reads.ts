@@ -37,6 +37,8 @@ export class Reads {
   /** Reads that wait for the disk, also after their deadline. */
   loading = 0;
   heldCount = 0;
+  /** All reads so far. */
+  taken = 0;
   /** Reads that `answerNow` has answered. */
   answeredNow = 0;
   /** Reads that have waited outside of the core: for the ticket of a replica, or together with another read. */
@@ -84,6 +86,7 @@ export class Reads {
       const isOfNewest = read.withRevision && read.revision === 0 && !read.isLocal;
       return isOfNewest && isUpToDate(state, now) ? 'dirty' : undefined;
     }
+    this.taken += 1;
     this.answeredNow += 1;
     if (newest !== undefined) this.waited += 1;
     return plan.answer(
@@ -94,6 +97,7 @@ export class Reads {
 
   /** Valid reads that came together. */
   take(reads: readonly Pending[]): void {
+    this.taken += reads.length;
     if (!this.#parts.state.replica.isCurrent) {
       this.#begin(reads, undefined);
       return;

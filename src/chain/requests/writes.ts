@@ -1,4 +1,5 @@
 import { noBytes, toMapKey } from '../../base/bytes.js';
+import type { Cancel } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
 import type { NodeSettings } from '../../base/settings.js';
@@ -14,18 +15,18 @@ import type { ToldOutcome } from '../ledger/fold.js';
 import type { ChainInput, Effect } from '../protocol/inputs.js';
 import { blockBytesMax, crowdedSilenceMs, stagedBytesMax } from '../protocol/limits.js';
 import type { WriteRequest } from '../protocol/messages.js';
+import { viewAsHead } from '../protocol/turn.js';
+import { BlockPace, notHeld } from '../protocol/writes/block-pace.js';
 import { DecisionState } from '../store/stored-state.js';
 import { Authors } from './authors.js';
 import type { Pending, PendingRequests, RequestParts } from './pending.js';
-import { decideAt } from './reads.js';
+import { decideAt, type Reads } from './reads.js';
 
 /** Entries of one block. A process that has just started, or that gets little processor time, makes smaller blocks. */
 const blockEntriesMin = 32;
 const blockEntriesMax = 1_024;
 /** Milliseconds that a turn may spend on one block, about. */
 const blockMs = 16;
-/** Bytes of writes that make a block of their own, also while more writes are on their way. */
-const blockWorthBytes = 512 << 10;
 /** Bytes that the write of a key keeps in memory besides key and value, about. */
 const overheadBytes = 256;
 
@@ -39,6 +40,13 @@ interface Write {
   readonly bytes: number;
 }
 
+export interface WritesOptions {
+  readonly random: Random;
+  readonly settings: NodeSettings;
+  /** As `BlockPace` takes it. The simulator has few clients, and lowers it. */
+  readonly busyReadsPerMs?: number;
+}
+
 /**
  * The writes of a node, between the edge and the core. They go to the core in one batch for each group commit: while one block is on
  * its way to the disk, the next one collects.
@@ -46,6 +54,8 @@ interface Write {
 export class Writes {
   readonly #parts: RequestParts;
   readonly #pending: PendingRequests;
+  readonly #reads: Pick<Reads, 'taken'>;
+  readonly #pace: BlockPace;
   readonly #minted: MintedIds;
   readonly #authors: Authors | undefined;
   readonly #newest = (): number => this.#parts.state.ledger.committedRevision;
@@ -53,14 +63,19 @@ export class Writes {
   #collectingBytes = 0;
   #loadingBytes = 0;
   #isFlushing = false;
+  /** The timer that ends a hold. */
+  #hold: { readonly end: number; readonly cancel: Cancel } | undefined;
   /** Entries that the next block may have. */
   #blockEntries = blockEntriesMin;
 
   constructor(
     parts: RequestParts,
     pending: PendingRequests,
-    { random, settings }: { readonly random: Random; readonly settings: NodeSettings },
+    reads: Pick<Reads, 'taken'>,
+    { random, settings, busyReadsPerMs }: WritesOptions,
   ) {
+    this.#reads = reads;
+    this.#pace = new BlockPace(busyReadsPerMs);
     this.#parts = parts;
     this.#pending = pending;
     this.#minted = new MintedIds(random);
@@ -107,6 +122,8 @@ export class Writes {
 
   /** After a turn: the disk may be free for the next block. While a disk hangs, clients repeat their requests, so late ones are dropped. */
   turned({ type, now }: ChainInput): void {
+    const { last, watermark } = this.#parts.state.ledger;
+    if (watermark.index === last.index) this.#pace.committed(this.#collecting.length, now);
     if (this.#collecting.length === 0) return;
     if (type === 'Ticked') {
       this.#collecting = this.#collecting.filter(({ pending }) => pending.deadline > now);
@@ -115,34 +132,54 @@ export class Writes {
     this.#flushSoon();
   }
 
-  /** Flushes when all input that has arrived by now was handled, so that its writes share a block. */
   #flushSoon(): void {
-    if (this.#isFlushing || this.#isHeld) return;
+    if (this.#isFlushing || this.#isBlocked) return;
+    const { clock } = this.#parts;
+    const end = this.#holdEnd();
+    if (end === this.#hold?.end) return;
+    this.#hold?.cancel();
+    const ms = end === notHeld ? 0 : end - clock.monotonic();
+    if (ms > 0) this.#hold = { end, cancel: clock.after(ms, this.#release) };
+    else this.#release();
+  }
+
+  #holdEnd(): number {
+    const { state } = this.#parts;
+    const [oldest] = this.#collecting;
+    // A node that is no head refuses at once: that sends the writes on.
+    if (oldest === undefined || viewAsHead(state) === undefined) return notHeld;
+    const { last, watermark } = state.ledger;
+    const { length: count } = this.#collecting;
+    const waiting = { count, bytes: this.#collectingBytes, since: oldest.pending.beganAt };
+    return this.#pace.holdEnd(waiting, last.index - watermark.index);
+  }
+
+  /** Flushes when all input that has arrived by now was handled, so that its writes share a block. */
+  readonly #release = (): void => {
+    this.#hold = undefined;
     this.#isFlushing = true;
     this.#parts.clock.soon(this.#flush);
-  }
+  };
 
   readonly #flush = (): void => {
     const { clock, give } = this.#parts;
     this.#isFlushing = false;
-    if (this.#isHeld) return;
+    if (this.#isBlocked) return;
     // No other input is being decided in this turn, so the step runs at once, and no commit comes before the loads.
     const taken = this.#takeBlock();
     const now = clock.monotonic();
     const writes = taken.map((write) => this.#hand(write, now));
+    this.#pace.began(writes.length, this.#reads.taken, now);
     give({ type: 'WritesReceived', writes, now, wall: clock.wall() });
     // The time of a costly write says nothing about the others, which would queue up behind small blocks.
     if (!writes.some(({ asked }) => isCostly(asked)))
-      this.#pace(writes.length, clock.monotonic() - now);
+      this.#sizeBlocks(writes.length, clock.monotonic() - now);
     for (const write of taken) if (write.keys.lacksValues) this.#load(write);
     this.#flushSoon();
   };
 
-  /**
-   * A block costs more than a write. So writes wait for the disk, and while more writes than these are on their way (Nagle, RFC 896): the next commit lets
-   * them go, and they share a block with those that its answers bring.
-   */
-  get #isHeld(): boolean {
+  /** No block can begin: no write waits, the disk has the last block, or the head is not active yet. */
+  get #isBlocked(): boolean {
     const { ledger, active, seen, self, removed } = this.#parts.state;
     if (this.#collecting.length === 0) return true;
     // A removed head commits nothing more: its refusal sends the writes on.
@@ -151,12 +188,7 @@ export class Writes {
       // This node is about to be the head, and its clients know that: after a refusal they would only ask again.
       return seen !== undefined && isHead(seen, self);
     }
-    const { last, synced, watermark } = ledger;
-    const isSmall = this.#collectingBytes < blockWorthBytes;
-    return (
-      synced.index < last.index ||
-      (isSmall && this.#collecting.length < last.index - watermark.index)
-    );
+    return ledger.synced.index < ledger.last.index;
   }
 
   #takeBlock(): readonly Write[] {
@@ -193,7 +225,7 @@ export class Writes {
   }
 
   /** Sets the size of the next block, so that one turn takes about `blockMs`. */
-  #pace(entries: number, milliseconds: number): void {
+  #sizeBlocks(entries: number, milliseconds: number): void {
     const wanted = milliseconds > 0 ? (entries * blockMs) / milliseconds : blockEntriesMax;
     // A single long turn, e.g. for a garbage collection, says little.
     const next = (3 * this.#blockEntries + Math.min(wanted, blockEntriesMax)) / 4;

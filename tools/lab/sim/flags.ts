@@ -141,6 +141,8 @@ export class Flags {
           // Some nodes keep nothing in memory, some the newest two or three objects, some all.
           objectCacheBytes: random.pick([0, 1_200, 1 << 20]),
         },
+        // The few clients of a run make a head busy only by a lower measure.
+        busyReadsPerMs: random.pick([0, 0.02, 1]),
         indexPageBytes: random.pick([48, 256, 4_096]),
         compaction: this.#compaction,
         compare: this.#compare,
