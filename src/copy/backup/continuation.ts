@@ -45,8 +45,8 @@ export interface Continuation {
   readonly lastRevision: number;
 }
 
-/** Bytes of entries that make one part, about. */
-const partBytes = 256 << 10;
+/** Bytes of entries that make one part, about. A restore syncs once for each part. */
+const partBytes = 1 << 20;
 
 /** Without `wanted` all committed entries count. Throws BAD_REQUEST. */
 export async function continuationOf(log: SurvivingLog, wanted?: number): Promise<Continuation> {
