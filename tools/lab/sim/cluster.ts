@@ -395,7 +395,11 @@ export class SimCluster {
       serves: (clients) => {
         if (!process.isDead) machine.role('proxy').clients = clients;
       },
-      logged: (text) => process.isDead || this.trace(id, text),
+      logged: (text) => {
+        if (process.isDead) return;
+        machine.lastWarning = text;
+        this.trace(id, text);
+      },
       wentAstray: () => this.coverage.count('dial gone astray'),
       fatal,
     });

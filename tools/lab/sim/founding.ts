@@ -1,6 +1,6 @@
 import { toHex } from '../../../src/base/bytes.js';
 import { votersMax } from '../../../src/model/servers.js';
-import { servingOf } from '../../../src/model/view.js';
+import { listedIn, servingOf } from '../../../src/model/view.js';
 import { isMajority, votersOf } from '../../../src/raft/group.js';
 import type { Clients } from './clients.js';
 import type { SimCluster } from './cluster.js';
@@ -33,8 +33,10 @@ export async function survivesFounding(
   cluster.startAll();
   await cluster.pass(settleMs);
   const facts = (): unknown => machines.map(({ raft }) => raft?.status.group);
+  const told = new Set<Machine>();
   const isOver = (): boolean => {
     cluster.undoRemovalsGivenUp();
+    readmitReturned(cluster, told);
     return isComplete(cluster) || needsRecovery(cluster);
   };
   await cluster.until('every server joins', isOver, { facts });
@@ -46,6 +48,22 @@ export async function survivesFounding(
   await cluster.pass(settleMs);
   if (!isGone()) await clients.disconnect();
   return false;
+}
+
+/** S5: a replaced disk that returns at another address stays out. Its successor is gone, so the operator runs the two commands that it prints. */
+function readmitReturned(cluster: SimCluster, told: Set<Machine>): void {
+  const { view, operator } = cluster.leader?.coordinator ?? {};
+  if (view === undefined || operator === undefined) return;
+  for (const machine of cluster.machines) {
+    const { id, address, lastWarning, formerDisk } = machine;
+    if (formerDisk !== undefined && lastWarning.includes('if that server is lost'))
+      told.add(machine);
+    if (!told.has(machine)) continue;
+    const listed = listedIn(view).find((m) => m.id === id);
+    if (listed === undefined) cluster.addMember(operator, machine, false);
+    else if (listed.address !== address)
+      operator.removeMember({ id, expectedEpoch: view.epoch }, 1_000).catch(() => undefined);
+  }
 }
 
 /** Do these servers serve at their addresses, and does every voter run? */

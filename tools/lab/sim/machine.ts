@@ -76,6 +76,7 @@ export class Machine {
   halt: Extract<LifeEvent, { type: 'Halted' }>['cause'] | undefined;
   /** From its last event `Waiting`. */
   whyWaiting = '';
+  lastWarning = '';
   /** Its disk has forgotten synced data, and its node has not served in a full view since. */
   hasForgotten = false;
   /** It never starts again. */
