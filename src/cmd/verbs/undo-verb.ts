@@ -11,6 +11,7 @@ import type { Moment } from '../../copy/past/cluster.js';
 import { targetOf } from '../../copy/undo/cluster.js';
 import { Controllers } from '../../copy/undo/controllers.js';
 import { changesIn, type PreparedUndo, prepareUndo } from '../../copy/undo/prepare.js';
+import { QuotaForecast } from '../../copy/undo/quota-forecast.js';
 import { StoredBatches } from '../../copy/undo/stored-batches.js';
 import {
   applyWaves,
@@ -22,6 +23,7 @@ import {
   type Step,
   sparingDeletions,
 } from '../../copy/undo/undo.js';
+import type { Quota } from '../../gen/keychaindb/v1/auth.js';
 import type { FlagsOf } from '../flags/command.js';
 import { pastTime, wholeNumber } from '../flags/parsers.js';
 import { selectionFlags, selectionOf, texts } from '../flags/selection-flags.js';
@@ -98,7 +100,15 @@ export const undo = clientCommand('undo', {
     const { past, present } = prepared;
     const [stored, checked] = [new StoredBatches(), new StoredBatches()];
     try {
-      const plan = await planOf(prepared, { isShown, stored: apply ? stored : undefined }, flags);
+      const quotas = new QuotaForecast(isShown && withAuthors ? await quotasOf(client) : []);
+      const plan = await planOf(
+        prepared,
+        { isShown, quotas, stored: apply ? stored : undefined },
+        flags,
+      );
+      const usageOf = async (prefix: Uint8Array) =>
+        (await client.usage(prefix, { limit: 1 })).total ?? { keys: 0, bytes: 0 };
+      for await (const warning of quotas.warnings(usageOf)) notice(`warning: ${warning}`);
       if (plan.writes === 0) return exitCodes.ok;
       const host = { target: targetOf(client), clock: systemClock, id: randomUUID(), notice: say };
       const controllers = await Controllers.of(plan, host);
@@ -142,6 +152,11 @@ async function seesAuthors(client: KeychainClient, { by }: Flags): Promise<boole
   throw new KeychainError('NOT_PERMITTED', message);
 }
 
+/** Only root sees them. */
+async function quotasOf(client: KeychainClient): Promise<readonly Quota[]> {
+  return (await client.quotas.list({ limit: 1 })).quotas.flatMap(({ quota }) => quota ?? []);
+}
+
 async function momentOf(
   client: KeychainClient,
   { toRevision, toTime }: Flags,
@@ -153,13 +168,24 @@ async function momentOf(
 /** Compares the states, and prints the steps and their summary. */
 async function planOf(
   { past, present, comparison, changes }: PreparedUndo,
-  { isShown, stored }: { readonly isShown: boolean; readonly stored: StoredBatches | undefined },
+  {
+    isShown,
+    quotas,
+    stored,
+  }: {
+    readonly isShown: boolean;
+    readonly quotas: QuotaForecast;
+    readonly stored: StoredBatches | undefined;
+  },
   flags: Flags,
 ): Promise<Plan> {
   const plan = new Plan();
   const progress = new Progress({ unit: 'past keys read', printsData: isShown });
   const preview = new Preview(flags, changes);
-  const show = (step: Step) => isShown && preview.step(step, plan);
+  const show = (step: Step) => {
+    quotas.add(step);
+    return isShown && preview.step(step, plan);
+  };
   const states = { ...comparison, past: counting(comparison.past, progress) };
   for await (const batch of plan.batches(states, show)) await stored?.add(batch);
   const kept = await preview.end(isShown);

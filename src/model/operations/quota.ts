@@ -6,6 +6,9 @@ import { nearShare } from './limits.js';
 
 /* Which quotas limit a key (Q1). Prefixes are names, as `toMapKey` gives them. */
 
+/** Existing keys may grow to this share of the limit of bytes, because Kubernetes must write an object to delete it. */
+export const growthShare = 1.25;
+
 /** A prefix that a quota limits: the quota's own prefix, or with `each` one folder below it. */
 export interface Scope {
   readonly prefix: string;

@@ -2,13 +2,10 @@ import { fromMapKey } from '../../../base/bytes.js';
 import { keyText } from '../../../base/key-text.js';
 import { numberText } from '../../../base/number-text.js';
 import type { Size } from '../../../model/operations/key-state.js';
-import type { Scope } from '../../../model/operations/quota.js';
+import { growthShare, type Scope } from '../../../model/operations/quota.js';
 import type { Refusal } from '../messages.js';
 
 /* Q4: whether a record fits the quota of one prefix. */
-
-/** Existing keys may grow to this share of the limit of bytes, because Kubernetes must write an object to delete it. */
-const growthShare = 1.25;
 
 /** What a record adds to a prefix; negative: it removes so much. */
 export interface Change extends Size {
