@@ -127,6 +127,15 @@ groups:
           summary: "a prefix has used {{ $value | humanizePercentage }} of its quota"
           description: "At the limit, new keys there are refused. `keychaindb quota ls` names the prefix."
           runbook: docs/alerts.md#quotanearlyfull
+      - alert: LimitNear
+        expr: "max by (job, namespace, cluster, limit) (keychaindb_limit_used / keychaindb_limit_max) >= 0.8"
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.limit }} are at {{ $value | humanizePercentage }} of their limit"
+          description: "At the limit, new ones are refused. `keychaindb status` names the heaviest prefix or role."
+          runbook: docs/alerts.md#limitnear
       - alert: LagHigh
         expr: "keychaindb_lag_entries > 20000"
         for: 30s

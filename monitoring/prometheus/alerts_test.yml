@@ -474,6 +474,29 @@ tests:
               summary: a prefix has used 90% of its quota
               description: At the limit, new keys there are refused. `keychaindb quota ls` names the prefix.
               runbook: docs/alerts.md#quotanearlyfull
+  - name: the keys of the smallest server near their limit
+    interval: 1m
+    input_series:
+      - series: 'keychaindb_limit_used{id="s1",limit="keys"}'
+        values: "79 79 90 90"
+      - series: 'keychaindb_limit_max{id="s1",limit="keys"}'
+        values: "100x3"
+      - series: 'keychaindb_limit_used{id="s2",limit="keys"}'
+        values: "79 79 90 90"
+      - series: 'keychaindb_limit_max{id="s2",limit="keys"}'
+        values: "1000x3"
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: LimitNear
+        exp_alerts: []
+      - eval_time: 3m
+        alertname: LimitNear
+        exp_alerts:
+          - exp_labels: { severity: warning, limit: keys }
+            exp_annotations:
+              summary: keys are at 90% of their limit
+              description: At the limit, new ones are refused. `keychaindb status` names the heaviest prefix or role.
+              runbook: docs/alerts.md#limitnear
   - name: a healthy cluster hides no fault of another
     interval: 5s
     input_series:

@@ -132,6 +132,21 @@ const ofNode: MetricTable<Partial<NodeHandle>> = {
     ({ fullestQuota: fullest }) =>
       fullest === undefined ? 0 : roughFullness(fullnessOf(fullest, fullest.quota)),
   ],
+  limit_used: [
+    'Live keys, leases, watches, and bytes of users and roles, by the label `limit`.',
+    (n) =>
+      Object.entries(n.limits ?? {}).map(([limit, { used }]) => ({
+        labels: { limit },
+        value: used,
+      })),
+  ],
+  limit_max: [
+    'At this figure the node refuses more of them.',
+    (n) =>
+      Object.entries(n.limits ?? {}).flatMap(([limit, { max }]) =>
+        Number.isFinite(max) ? [{ labels: { limit }, value: max }] : [],
+      ),
+  ],
   object_cache_bytes: ['Approximate size of the value cache.', (n) => n.versions?.bytes ?? 0],
   object_cache_hits_total: [
     'Reads that found their value in the cache, since the last start or eviction.',

@@ -32,13 +32,17 @@ export interface Usage {
 }
 
 export class LimitWatch {
+  /** As of the last report. */
+  all: Limits = {};
   #report: NearLimits | undefined;
   #until = Number.NEGATIVE_INFINITY;
 
   /** @param now monotonic milliseconds */
   report(now: number, usage: () => Usage): NearLimits | undefined {
     if (now < this.#until) return this.#report;
-    const limits = nearLimits(usage());
+    const present = usage();
+    const limits = nearLimits(present);
+    this.all = limitsOf(present);
     this.#report = limits.length === 0 ? undefined : { limits };
     this.#until = now + reportMs;
     return this.#report;
@@ -47,30 +51,42 @@ export class LimitWatch {
 
 type Heaviest = Pick<NearLimit, 'heaviest' | 'heaviestShare'>;
 
+/** The limits at which a node refuses requests, other than those of space and the quotas. */
+export function limitsOf({ leases, keys, users, watches }: Usage) {
+  return {
+    leases: { used: leases.granted.size, max: leasesMax },
+    keys: { used: keys.count, max: keys.max },
+    users: { used: bytesOfUsers(users), max: usersBytesMax },
+    watches: { used: watches.count, max: watchesMax },
+  } as const satisfies Limits;
+}
+
+export type Limits = Readonly<Record<string, Pick<NearLimit, 'used' | 'max'>>>;
+
 export function nearLimits(usage: Usage): readonly NearLimit[] {
   const { leases, users, keys, watches, fullestQuota } = usage;
-  const near = (name: string, used: number, max: number, find: () => Heaviest): NearLimit[] =>
+  const near = (name: string, { used, max }: Limits[string], find: () => Heaviest): NearLimit[] =>
     used < nearShare * max ? [] : [{ name, used, max, ...find() }];
   const { granted } = leases;
-  const usersBytes = bytesOfUsers(users);
+  const limits = limitsOf(usage);
   const ofQuota = ({ prefix, quota, keys, bytes }: MeasuredScope): NearLimit[] => {
     const find = (): Heaviest => ({ heaviest: keyText(fromMapKey(prefix)), heaviestShare: 1 });
     return [
-      ...near('quota-keys', keys, quota.maxKeys ?? Infinity, find),
-      ...near('quota-bytes', bytes, quota.maxBytes ?? Infinity, find),
+      ...near('quota-keys', { used: keys, max: quota.maxKeys ?? Infinity }, find),
+      ...near('quota-bytes', { used: bytes, max: quota.maxBytes ?? Infinity }, find),
     ];
   };
   return [
-    ...near('leases', granted.size, leasesMax, () => {
+    ...near('leases', limits.leases, () => {
       // A lease without a key counts for the key that it had.
       const sample = sampleOf(granted.values(), granted.size, (lease) => {
         return lease.keys.values().next().value ?? formerKeys.get(lease);
       });
       return heaviestPrefix(sample, granted.size);
     }),
-    ...near('keys', keys.count, keys.max, () => heaviestPrefix(keys.sample(), keys.count)),
-    ...near('users', usersBytes, usersBytesMax, () => heaviestRole(users, usersBytes)),
-    ...near('watches', watches.count, watchesMax, () =>
+    ...near('keys', limits.keys, () => heaviestPrefix(keys.sample(), keys.count)),
+    ...near('users', limits.users, () => heaviestRole(users, limits.users.used)),
+    ...near('watches', limits.watches, () =>
       heaviestPrefix(sampleOf(watches.keys(), watches.count, String), watches.count),
     ),
     ...(fullestQuota === undefined ? [] : ofQuota(fullestQuota)),

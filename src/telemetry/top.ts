@@ -1,20 +1,20 @@
 import type { GetLoadResponse } from '../gen/keychaindb/v1/telemetry.js';
 import { noWeights, type Weights } from './heavy-hitters.js';
 import { sumOfLoads } from './load.js';
-import { measureOf, type TopOrder, type TopReport, topLimitDefault } from './top-report.js';
+import { type TopOrder, type TopReport, topLimitDefault, weightBy } from './top-report.js';
 
 /** A process counts once, however many of the answers have it. */
 export function topReport(
   answers: readonly GetLoadResponse[],
-  by: TopOrder = 'time',
+  by: TopOrder = 'cost',
   limit: number = topLimitDefault,
 ): TopReport {
   const loads = byProcess(answers.flatMap(({ processes }) => processes));
   const silent = byProcess(answers.flatMap((answer) => answer.silent));
   const { total, clients, prefixes } = sumOfLoads([...loads.values()]);
-  const measure = measureOf[by];
+  const weigh = weightBy[by];
   const ordered = <Row extends Weights>(rows: readonly Row[]): Row[] =>
-    rows.toSorted((a, b) => b[measure] - a[measure]);
+    rows.toSorted((a, b) => weigh(b) - weigh(a));
   const prefixRows = prefixes.map(({ prefix, weights }) => ({ prefix, ...rounded(weights) }));
   return {
     by,

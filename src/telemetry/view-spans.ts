@@ -53,7 +53,8 @@ function describeRest(before: View | undefined, after: View): string {
   if (after.epoch === 0) return 'new cluster';
   if (JSON.stringify(before?.etcdMembers) !== JSON.stringify(after.etcdMembers))
     return "etcd's member list";
-  if (before?.records !== after.records) return `record level ${after.records}`;
+  if (before?.records !== after.records)
+    return `record level ${after.records}${after.raisedBecause ? `, because ${after.raisedBecause}` : ''}`;
   const admitted = serversOf(after).find(
     ({ name, memberId }) => serverNamed(before, name)?.memberId !== memberId,
   );

@@ -28,3 +28,18 @@ t.test('keys count for two levels of prefixes, as text, for one minute', async (
   t.same(shown(59_000), { '/a/': 3, '/a/b/': 2, 'only:one:': 1, '': 1, '\\x1b/': 1 });
   t.same(shown(60_000), {});
 });
+
+t.test('the client that costs most comes first, and not its victim', async (t) => {
+  const load = new RecentLoad();
+  const add = (id: string, weights: typeof one) =>
+    load.addToClient({ id, address: id, user: '', certificate: '' }, weights, 0);
+  add('victim', { requests: 130, bytes: 13_000, milliseconds: 90_000 });
+  add('lister', { requests: 20, bytes: 700e6, milliseconds: 20_000 });
+  add('chatty', { requests: 5_000, bytes: 10_000, milliseconds: 5_000 });
+  const answer = { processes: [{ process: 's1', ...load.report(0) }], silent: [] };
+  t.same(
+    topReport([answer]).clients.map(({ address }) => address),
+    ['lister', 'chatty', 'victim'],
+  );
+  t.equal(topReport([answer], 'time').clients[0]?.address, 'victim');
+});

@@ -19,7 +19,7 @@ export const top = command('top', {
     '--by <measure>': {
       help: 'Order the rows by this measure.',
       choices: topOrders,
-      default: 'time',
+      default: 'cost',
       variable: false,
     },
     '--limit <count>': {

@@ -12,7 +12,7 @@ const rowsMax = 20;
 
 /** The heaviest clients and prefixes of the last minute, as `keychaindb top` shows them. */
 export function TopView() {
-  const by = topOrders.find((order) => order === place.value.fields['by']) ?? 'time';
+  const by = topOrders.find((order) => order === place.value.fields['by']) ?? 'cost';
   const asked = useAsked(
     (signal) => ask<TopReport>(`/v1/top?by=${by}&limit=${rowsMax}`, { signal }),
     [by],
@@ -98,7 +98,8 @@ function Report({ report }: { readonly report: TopReport }) {
         ))}
       </Table>
       <p class="hint">
-        Time is the sum of the durations of requests. A prefix includes the prefixes below it.
+        The cost counts each request, and each 16 KiB as one more. Time is the sum of the durations
+        of requests. A prefix includes the prefixes below it.
       </p>
     </>
   );
