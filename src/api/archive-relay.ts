@@ -1,6 +1,12 @@
 import { KeychainError } from '../base/errors.js';
-import { ArchiveService, type ListTimelinesResponse } from '../gen/keychaindb/v1/archive.js';
-import { servingOf } from '../model/view.js';
+import {
+  ArchiveService,
+  type EraseRequest,
+  type EraseResponse,
+  type ListTimelinesResponse,
+} from '../gen/keychaindb/v1/archive.js';
+import { ServerService } from '../gen/keychaindb/v1/server.js';
+import { nodesOf, servingOf } from '../model/view.js';
 import type { ProxyHandle } from '../proxy/runtime.js';
 import { type Method, unary } from '../rpc/method.js';
 import type { Network } from '../rpc/network.js';
@@ -33,7 +39,40 @@ export class ArchiveRelay {
         ),
       );
     }),
+    unary(ArchiveService.erase, (call, { revision, timeoutMs }) =>
+      this.#erase({
+        revision,
+        timeoutMs: Math.ceil(Math.min(timeoutMs || call.timeoutMs, snapshotMsMax)),
+      }),
+    ),
   ];
+
+  /** R42. The nodes and then the archive each get the time of the request. */
+  async #erase(request: EraseRequest): Promise<EraseResponse> {
+    const options = { timeoutMs: request.timeoutMs + graceMs };
+    const at = async (place: string, call: Promise<EraseResponse>): Promise<EraseResponse> => {
+      const { left, needsCompaction } = await call.catch((thrown: unknown) => {
+        const { message, metadata } = KeychainError.from(thrown);
+        return { left: metadata['archive'] === 'none' ? [] : [message], needsCompaction: 0 };
+      });
+      return { left: left.map((why) => `${place}: ${why}`), needsCompaction };
+    };
+    const addresses = new Map(nodesOf(this.#proxy.view).map(({ id, address }) => [id, address]));
+    const answers = await Promise.all(
+      [...addresses].map(([id, address]) =>
+        at(id, this.#network.call(address, ServerService.erase, request, options)),
+      ),
+    );
+    const needsCompaction = Math.max(0, ...answers.map((each) => each.needsCompaction));
+    if (needsCompaction > 0) return { left: [], needsCompaction };
+    const ofArchive = await at(
+      'the archive',
+      this.#atShipper((address) =>
+        this.#network.call(address, ServerService.eraseArchive, request, options),
+      ),
+    );
+    return { left: [...answers, ofArchive].flatMap(({ left }) => left), needsCompaction };
+  }
 
   async timelines(timeoutMs: number): Promise<ListTimelinesResponse> {
     return this.#atShipper((address) =>

@@ -1,4 +1,5 @@
 import type { Observable } from 'rxjs';
+import type { EraseRequest, EraseResponse } from '../gen/keychaindb/v1/archive.js';
 import type {
   FollowDown,
   FollowUp,
@@ -25,6 +26,7 @@ import { ClusterClock } from './cluster-clock.js';
 import type { NodeContext, Removal } from './context.js';
 import type { MeasuredScope } from './fullest-quota.js';
 import { inspect, queuesOf } from './inspect.js';
+import type { Limits } from './near-limits.js';
 import { nodePipelines, type ServerFollower } from './pipelines.js';
 import { haveParted, step } from './protocol/core.js';
 import { type ComparePace, comparePaceDefault } from './protocol/divergence/comparison.js';
@@ -37,6 +39,7 @@ import { Replication, type ReplicationOptions } from './replication.js';
 import { Serving, type ServingOptions } from './serving.js';
 import { Storage, type StorageOptions } from './storage.js';
 import { type CompactionOptions, compactionDefault } from './store/compaction.js';
+import { eraseStore } from './store/erase.js';
 import { NodeLog } from './store/node-log.js';
 import { remember } from './store/node-store.js';
 import { VersionStore } from './store/version-store.js';
@@ -268,6 +271,14 @@ export class NodeHandle {
     return this.#storage.reclaim();
   }
 
+  /** As `eraseStore`. A quarantined store counts as left. */
+  async erase(request: EraseRequest): Promise<EraseResponse> {
+    const erased = await eraseStore(this.#context, this.#storage.compaction, request);
+    const copies = this.#options.life?.()?.copies ?? [];
+    const left = copies.map(({ dir }) => `it keeps a former store in ${dir}: delete that`);
+    return { ...erased, left: [...erased.left, ...left] };
+  }
+
   /** Reports damage of the store: this node leaves the chain if another node serves. @param what for people */
   damaged(what: string): void {
     this.#storage.damaged(what);
@@ -305,6 +316,10 @@ export class NodeHandle {
   /** Only a head has one. */
   get fullestQuota(): MeasuredScope | undefined {
     return this.#serving.fullestQuota.found;
+  }
+
+  get limits(): Limits {
+    return this.#serving.limits.all;
   }
 
   get links(): Links {

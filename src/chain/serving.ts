@@ -42,11 +42,11 @@ export class Serving {
   readonly writes: Writes;
   readonly watches: Watches;
   readonly fullestQuota = new FullestQuota();
+  readonly limits = new LimitWatch();
   readonly #context: NodeContext;
   readonly #options: ServingOptions;
   readonly #tickets: Tickets;
   readonly #pending: PendingRequests;
-  readonly #limits = new LimitWatch();
 
   readonly effects: Subscribers<ServingEffect> = {
     refuse: ({ token, reason, message }) => {
@@ -144,7 +144,7 @@ export class Serving {
     return {
       standby,
       standbyLagAgeMs: standby?.lag && Math.max(0, clock.wall() - standby.lag.at),
-      nearLimits: this.#limits.report(now, () => this.#usage()),
+      nearLimits: this.limits.report(now, () => this.#usage()),
     };
   }
 

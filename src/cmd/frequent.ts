@@ -13,7 +13,7 @@ export const frequent: Readonly<Record<string, () => Promise<CommandSpec>>> = {
   incr: async () => (await import('./verbs/write-verbs.js')).incr,
   append: async () => (await import('./verbs/write-verbs.js')).append,
   txn: async () => (await import('./verbs/write-verbs.js')).txn,
-  compact: async () => (await import('./verbs/write-verbs.js')).compact,
+  compact: async () => (await import('./verbs/compact-verb.js')).compact,
   lease: async () => (await import('./verbs/lease-verbs.js')).lease,
   lock: async () => (await import('./verbs/lock-verbs.js')).lock,
   elect: async () => (await import('./verbs/lock-verbs.js')).elect,

@@ -22,7 +22,8 @@ import { print } from './terminal/output.js';
 import { archive } from './verbs/archive-verbs.js';
 import { auth, role, user } from './verbs/auth-verbs.js';
 import { check } from './verbs/check-perf.js';
-import { chain, cluster, member } from './verbs/cluster-verbs.js';
+import { chain, cluster, member, upgrade } from './verbs/cluster-verbs.js';
+import { compact } from './verbs/compact-verb.js';
 import { history } from './verbs/history-verb.js';
 import { exportVerb, importVerb } from './verbs/import-verb.js';
 import { lease } from './verbs/lease-verbs.js';
@@ -38,7 +39,7 @@ import { top } from './verbs/top-verb.js';
 import { logLevel, trace } from './verbs/trace-verbs.js';
 import { undo } from './verbs/undo-verb.js';
 import { watch } from './verbs/watch-verb.js';
-import { append, cas, compact, del, incr, put, txn } from './verbs/write-verbs.js';
+import { append, cas, del, incr, put, txn } from './verbs/write-verbs.js';
 
 export function run(argv: readonly string[]): Promise<void> {
   return runTree(argv, program);
@@ -198,7 +199,7 @@ const commands: Readonly<Record<string, readonly CommandSpec[]>> = {
   'Leases and locks:': [lease, lock, elect],
   'Users and certificates:': [user, role, auth, certs, certSecrets],
   'Backups and data:': [undo, compact, quota, move, importVerb, exportVerb, snapshot, archive],
-  'Cluster:': [status, wait, member, chain, recover, endpoint],
+  'Cluster:': [status, wait, member, chain, upgrade, recover, endpoint],
   'Diagnosis:': [top, trace, logLevel, log, check],
   'Separate processes:': [coordinator, node, proxy, cluster],
   'Other:': [

@@ -34,6 +34,7 @@ export interface GroupOptions {
   /** The newest view that any role of the process has seen. After a start, the registry has none until a leader speaks. */
   readonly newestView?: () => View | undefined;
   readonly copies?: Pick<Copies, 'place'>;
+  readonly coordinator?: Pick<CoordinatorStatus, 'upgradeFinishesAt'>;
 }
 
 /** Milliseconds that another coordinator may take to answer with its status. */
@@ -171,7 +172,7 @@ export class CoordinatorGroup {
   }
 
   #own(): CoordinatorStatus {
-    const { raft, version, copies, node } = this.#options;
+    const { raft, version, copies, node, coordinator } = this.#options;
     const { id, role, term, leader, commit, applied, last, first, snapshot } = raft.status;
     const log = { commit, applied, last: last.index, first, snapshot };
     const place = {
@@ -180,6 +181,7 @@ export class CoordinatorGroup {
       term,
       leader: this.#nameOf(leader),
       neverJoined: this.#neverJoined(),
+      upgradeFinishesAt: coordinator?.upgradeFinishesAt,
     };
     return { ...silent, ...place, ...log, answered: true, version, copy: copies?.place, node };
   }

@@ -1,8 +1,9 @@
 import { firstValueFrom, ReplaySubject } from 'rxjs';
 import { systemRandom } from '../base/random.js';
+import { formatOfRecords } from '../base/record-level.js';
 import type { View } from '../gen/keychaindb/v1/coordinator.js';
 import type { RaftSnapshot } from '../gen/keychaindb/v1/log.js';
-import { DataFolder, formatOfRecords, makeFolder } from '../log/directory/data-folder.js';
+import { DataFolder, makeFolder } from '../log/directory/data-folder.js';
 import { RocksEngine } from '../log/engine/rocks-engine.js';
 import { openLog } from '../log/open-log.js';
 import { persist } from '../raft/durable-record.js';

@@ -14,6 +14,7 @@ import {
   type DrainMemberRequest,
   type HelloRequest,
   type Member,
+  type RaiseRecords,
   type ReadmitMemberRequest,
   type RecoverChainRequest,
   RegistryCommand,
@@ -43,6 +44,7 @@ import type { Facts } from './detector/facts.js';
 import { type HelloVerdict, judgeHello } from './detector/hello.js';
 import { hasStandIn } from './detector/leavers.js';
 import { isMember } from './detector/notices.js';
+import type { LevelState } from './detector/record-level.js';
 import { whyTooFewCopies } from './detector/removal.js';
 import { type DetectorState, hasJustStarted } from './detector/state.js';
 import { whyNotRecovered } from './detector/status.js';
@@ -56,11 +58,17 @@ import { isLeaderless, noLeaderMs, retried, triesMs } from './retries.js';
 /** Every view carries them. */
 const peerUrlsLengthMax = 2_048;
 
+type MemberChange = Extract<
+  RegistryCommand['command'],
+  { $case: 'addMember' | 'admitServer' | 'removeMember' | 'changeEtcdMember' }
+>;
+
 /** What the operator's requests are checked against. */
 export interface OperatorOptions {
   readonly raft: RaftMember;
   readonly registry: RegistryMachine;
   readonly detector: DetectorState;
+  readonly level: Pick<LevelState, 'known'>;
   readonly clock: Clock;
   /** The clock of the detector. */
   readonly awake: AwakeClock;
@@ -97,14 +105,11 @@ export class Operator {
     const isNew = !isMember(state, request.id);
     if (isNew && whyFull(state.view) !== '')
       throw new KeychainError('BAD_REQUEST', whyFull(state.view));
+    const value = { ...request, learner: state.view.ofServers };
     const expectedEpoch = isNew
-      ? await this.#allowChange(request.expectedEpoch, timeoutMs)
+      ? await this.#allowChange({ $case: 'addMember', value }, timeoutMs)
       : request.expectedEpoch;
-    const learner = state.view.ofServers;
-    await this.#command(
-      { $case: 'addMember', value: { ...request, expectedEpoch, learner } },
-      timeoutMs,
-    );
+    await this.#command({ $case: 'addMember', value: { ...value, expectedEpoch } }, timeoutMs);
   }
 
   async readmitMember(request: ReadmitMemberRequest, timeoutMs: number): Promise<void> {
@@ -128,7 +133,10 @@ export class Operator {
   }
 
   async admitServer(command: AdmitServer, timeoutMs: number): Promise<void> {
-    const expectedEpoch = await this.#allowChange(command.expectedEpoch, timeoutMs, true);
+    const expectedEpoch = await this.#allowChange(
+      { $case: 'admitServer', value: command },
+      timeoutMs,
+    );
     const admission = { $case: 'admitServer', value: { ...command, expectedEpoch } } as const;
     this.#mustKeepCopies(admission);
     await this.#command(admission, timeoutMs);
@@ -164,7 +172,7 @@ export class Operator {
     await this.#learns(asked.expectedEpoch, timeoutMs);
     const isListed = listedIn(this.#options.registry.state.view).some(({ id }) => id === asked.id);
     const expectedEpoch = isListed
-      ? await this.#allowChange(asked.expectedEpoch, timeoutMs)
+      ? await this.#allowChange({ $case: 'removeMember', value: asked }, timeoutMs)
       : asked.expectedEpoch;
     const request = { ...asked, expectedEpoch };
     // V3: the drain lets a spare join first. It checks the epoch, and changes it.
@@ -279,7 +287,7 @@ export class Operator {
     if (change?.$case === 'address') checkMember(id, change.value);
     await this.#learns(0, timeoutMs);
     checkNamed('node', [node], this.#options.registry.state.view);
-    await this.#allowChange(0, timeoutMs);
+    await this.#allowChange({ $case: 'changeEtcdMember', value: request }, timeoutMs);
     const until = this.#clock.monotonic() + timeoutMs;
     if (change?.$case === 'promote') {
       await this.#promote(node, timeoutMs);
@@ -375,32 +383,69 @@ export class Operator {
    * S6: servers change only at a level with member ids. The leader raises the level when all processes read it. For a change it is enough
    * that those which run do: a dead server must not block its own replacement. Returns the epoch that stands for `expectedEpoch` now.
    */
-  async #allowChange(expectedEpoch: number, timeoutMs: number, isServer = false): Promise<number> {
-    const { raft, registry, prepareRecords } = this.#options;
-    const { view, state, timing, now } = this.#facts();
-    if (hasMemberIds(view) || !(isServer || view.ofServers)) return expectedEpoch;
-    this.#mustHaveListened();
+  async #allowChange(command: MemberChange, timeoutMs: number): Promise<number> {
+    const { view, timing, registry } = this.#facts();
+    const expectedEpoch = 'expectedEpoch' in command.value ? command.value.expectedEpoch : 0;
+    if (hasMemberIds(view) || !(command.$case === 'admitServer' || view.ofServers))
+      return expectedEpoch;
     const records = recordLevelOfMemberIds;
+    const promotes = 'change' in command.value && command.value.change?.$case === 'promote';
+    // A change that is refused must not end the time for going back (R41). These two take other steps first.
+    if (!promotes && !this.#waitsForSpare(command)) {
+      const { reason, message } = decide({ ...registry, view: { ...view, records } }, { command });
+      if (reason !== '') throw new KeychainError(reason, message);
+      this.#mustKeepCopies(command);
+    }
+    const raise = { records, expectedEpoch, because: 'the members changed' };
+    await this.#raiseLevel(raise, timeoutMs, {
+      heardWithinMs: timing.detectionMs,
+      refusal: (why) =>
+        `the members can't change during an upgrade (${why}): upgrade all servers that run first`,
+    });
+    return expectedEpoch && expectedEpoch + 1;
+  }
+
+  /** R41: ends the time in which a process can go back to the previous release. */
+  async finishUpgrade(_request: object, timeoutMs: number): Promise<void> {
+    await this.#learns(0, timeoutMs);
+    const { registry, level } = this.#options;
+    if (registry.state.view.records >= level.known) return;
+    const raise = {
+      records: level.known,
+      expectedEpoch: 0,
+      because: 'an operator finished the upgrade',
+    };
+    await this.#raiseLevel(raise, timeoutMs, {
+      heardWithinMs: Infinity,
+      refusal: (why) =>
+        `the upgrade is not complete (${why}): upgrade these first; nothing was changed`,
+    });
+  }
+
+  async #raiseLevel(
+    raise: RaiseRecords,
+    timeoutMs: number,
+    { heardWithinMs, refusal }: { readonly heardWithinMs: number; refusal(why: string): string },
+  ): Promise<void> {
+    const { raft, registry, prepareRecords } = this.#options;
+    const { state, now } = this.#facts();
+    const { records } = raise;
+    this.#mustHaveListened();
     const older = [...state.heard.values()].flatMap(({ beat, at }) =>
-      beat.records < records && now - at < timing.detectionMs ? beat.id : [],
+      beat.records < records && now - at < heardWithinMs ? beat.id : [],
     );
     // The reason is final: the next address may be a server that would make the change by the former rules.
-    const refusal = (why: string): KeychainError =>
-      new KeychainError(
-        'BAD_REQUEST',
-        `the members can't change during an upgrade (${why}): upgrade all servers that run first`,
-      );
-    if (older.length > 0) throw refusal(`the previous release runs on ${older.sort().join(', ')}`);
+    const refused = (why: string): KeychainError => new KeychainError('BAD_REQUEST', refusal(why));
+    if (older.length > 0) throw refused(`the previous release runs on ${older.sort().join(', ')}`);
     const voters = raft.status.group.members.flatMap((m) => (m.learner ? [] : m.address));
-    await prepareRecords?.(voters, records, true).catch((thrown: unknown) => {
+    await prepareRecords?.(voters, records, 'majority').catch((thrown: unknown) => {
       const { reason, message } = KeychainError.from(thrown);
       throw reason === 'VERSION_UNKNOWN'
-        ? refusal(message)
+        ? refused(message)
         : new KeychainError('NO_LEADER', message);
     });
-    await this.#command({ $case: 'raiseRecords', value: { records, expectedEpoch } }, timeoutMs);
-    if (!hasMemberIds(registry.state.view)) throw this.#tooEarly();
-    return expectedEpoch && expectedEpoch + 1;
+    await this.#command({ $case: 'raiseRecords', value: raise }, timeoutMs);
+    if (registry.state.view.records < records) throw this.#tooEarly();
   }
 
   #tooEarly(): KeychainError {

@@ -7,12 +7,12 @@ import { type Network, TransportError } from '../rpc/network.js';
 /**
  * Has these coordinators mark their folders for records of a level. A marked one refuses the coordinators of the previous release, so none
  * is marked before all have said that they read the level. Rejects if one does not, or is silent.
- * @param skipsSilent a majority is enough: the others are refused if they return with the previous release
+ * @param who `majority`: that is enough, and the others are refused if they return with the previous release. `nobody`: all are only asked.
  */
 export type PrepareRecords = (
   addresses: readonly string[],
   records: number,
-  skipsSilent?: boolean,
+  who: 'all' | 'majority' | 'nobody',
 ) => Promise<void>;
 
 /** Milliseconds that a coordinator may take to answer, and between two attempts to connect. */
@@ -43,7 +43,8 @@ export function recordPreparer(own: Own, network: Network, clock: Clock): Prepar
       }
     }
   };
-  return async (addresses, records, skipsSilent = false) => {
+  return async (addresses, records, who) => {
+    const skipsSilent = who === 'majority';
     const answering: string[] = [];
     const check = (at: string): Promise<unknown> =>
       ask(at, { records, dryRun: true }, !skipsSilent).then(
@@ -53,7 +54,7 @@ export function recordPreparer(own: Own, network: Network, clock: Clock): Prepar
     await Promise.all(addresses.map(check));
     if (2 * answering.length <= addresses.length)
       throw new KeychainError('NO_LEADER', 'no majority of the coordinators answers');
-    await Promise.all(answering.map((at) => ask(at, { records }, false)));
+    if (who !== 'nobody') await Promise.all(answering.map((at) => ask(at, { records }, false)));
   };
 }
 

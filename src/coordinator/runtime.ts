@@ -46,6 +46,7 @@ import {
 } from './detector/core.js';
 import { factsOf } from './detector/detector.js';
 import { causes } from './detector/evictions.js';
+import type { LevelAnswer } from './detector/record-level.js';
 import { hasJustStarted, type Known } from './detector/state.js';
 import { nodesHeard, shownView } from './detector/status.js';
 import { Operator } from './operator.js';
@@ -69,9 +70,11 @@ export interface CoordinatorOptions {
   readonly founders?: Known['founders'];
   /** The newest level of records that this process reads. */
   readonly recordLevel?: number | undefined;
+  /** Milliseconds for which an upgrade can be taken back; by default a day. */
+  readonly goBackMs?: number | undefined;
   /** Absent: the level of records stays at the floor. */
   readonly prepareRecords?: PrepareRecords;
-  readonly handshake?: Pick<Handshake, 'hearsOlderPeer' | 'keys' | 'peers'>;
+  readonly handshake?: Pick<Handshake, 'hearsOlderPeer' | 'isUpgraded' | 'keys' | 'peers'>;
   readonly followers?: CoordinatorFollowers;
   /** Called once; after it the process must end. */
   readonly fatal: (error: unknown) => void;
@@ -120,10 +123,15 @@ export class CoordinatorHandle {
     // A tick may be late by half an interval before the clock stops: a heartbeat may be on its way at any time.
     const awakeMs = 1.5 * timing.heartbeatMs;
     this.#awake = new AwakeClock(clock, awakeMs);
-    this.#state = startState(timing, this.#awake.monotonic(), options.recordLevel);
-    const { detector } = this.#state;
+    this.#state = startState(
+      timing,
+      this.#awake.monotonic(),
+      options.recordLevel,
+      options.goBackMs,
+    );
+    const { detector, level } = this.#state;
     const choose = (id: string): void => this.#give({ type: 'CopyChosen', id });
-    this.operator = new Operator({ ...options, detector, awake: this.#awake, choose });
+    this.operator = new Operator({ ...options, detector, level, awake: this.#awake, choose });
     this.#loop = new Loop({
       step: (input) => step(this.#state, this.#known(), input, this.#now),
       effects: this.#effects(),
@@ -177,6 +185,7 @@ export class CoordinatorHandle {
         awakeShare: lateness.awakeShare(awakeMs),
         answering: this.#state.isLeader ? this.#options.raft.answering : [],
         hearsOlderPeer: this.#options.handshake?.hearsOlderPeer === true,
+        isMarked: this.#options.handshake?.isUpgraded === true,
       });
     return every(this.#clock, heartbeatMs, () => {
       lateness.ticked();
@@ -236,10 +245,17 @@ export class CoordinatorHandle {
           .probe(probed.address, timing.heartbeatMs)
           .then((answer) => this.#give({ type: 'ProbeAnswered', probed, beganAt, answer }));
       },
-      prepareRecords: ({ group, addresses, records }) => {
-        void prepareRecords?.(addresses, records).then(
-          () => this.#give({ type: 'RecordsPrepared', group, isPrepared: true }),
-          () => this.#give({ type: 'RecordsPrepared', group, isPrepared: false }),
+      prepareRecords: (asked) => {
+        const answered = (answer: LevelAnswer): void =>
+          this.#give({ type: 'RecordsPrepared', asked, answer });
+        void prepareRecords?.(
+          asked.addresses,
+          asked.records,
+          asked.isDryRun ? 'nobody' : 'all',
+        ).then(
+          () => answered('ready'),
+          (error: unknown) =>
+            answered(KeychainError.from(error).reason === 'VERSION_UNKNOWN' ? 'older' : 'silent'),
         );
       },
     };
@@ -270,6 +286,14 @@ export class CoordinatorHandle {
   get proposingForMs(): number | undefined {
     const since = this.#proposedAt ?? this.operator.proposedAt;
     return since === undefined ? undefined : this.#clock.monotonic() - since;
+  }
+
+  /** As in `CoordinatorStatus`. */
+  get upgradeFinishesAt(): number | undefined {
+    const { isLeader, level } = this.#state;
+    if (!isLeader || level.raisesAt === undefined || this.view?.records === level.known)
+      return undefined;
+    return Math.round(this.#clock.wall() + level.raisesAt - this.#awake.monotonic());
   }
 
   /** The newest view, as it was decided; undefined before the first. */

@@ -1,5 +1,6 @@
 import type { Observable } from 'rxjs';
 import { toHex } from '../base/bytes.js';
+import { formatOfRecords } from '../base/record-level.js';
 import type {
   Eviction,
   Member,
@@ -249,6 +250,10 @@ const ofChain: MetricTable<ObservedCoordinator> = {
   min_copies: [
     'The members that must serve before a write is taken.',
     (c) => c.view?.minCopies ?? 1,
+  ],
+  data_format: [
+    'The format of the data directories. It rises when an upgrade is finished.',
+    (c) => c.view && formatOfRecords(c.view.records),
   ],
   witnesses: ['1 if the cluster has a witness.', (c) => c.view?.witness !== undefined],
   view_short: [

@@ -253,3 +253,6 @@ export function followersOf(view: View): readonly Member[] {
 export function sparesOf(view: View): readonly Member[] {
   return followersOf(view).filter(isReplica);
 }
+
+/** The beginning of the note of a member that can't read the chain's records. */
+export const olderProgram = 'its program is older than records of the chain';

@@ -118,6 +118,8 @@ const rules: ReadonlyMap<string, Rule> = new Map([
   rule(ServerService.recentChanges, { callers: ['proxy', 'operator'], answerers: ['coordinator'] }),
   rule(ServerService.relay, { callers: ['proxy'], answerers: ['node'], isInternal: true }),
   rule(ServerService.reclaim, { callers: ['proxy', 'operator'], answerers: ['node'] }),
+  rule(ServerService.erase, { callers: ['proxy', 'operator'], answerers: ['node'] }),
+  rule(ServerService.eraseArchive, { callers: ['proxy', 'operator'], answerers: ['node'] }),
   rule(ServerService.archiveProgress, { callers: ['node'], answerers: ['node'] }),
   rule(ServerService.describe, { callers: ['proxy', 'operator'], answerers: ['node'] }),
 
@@ -153,6 +155,7 @@ const rules: ReadonlyMap<string, Rule> = new Map([
   rule(RecoveryService.recover, forOperators),
 
   rule(ArchiveService.takeSnapshot, { ...forOperators, answerers: ['node', 'proxy'] }),
+  rule(ArchiveService.erase, { ...forOperators, answerers: ['proxy'] }),
   rule(ArchiveService.listTimelines, { ...forStatus, answerers: ['node', 'proxy'] }),
 
   rule(TelemetryService.getTrace, forOperators),

@@ -16,6 +16,7 @@ export const viewChanges = [
   'setMinCopies',
   'setChainZones',
   'changeEtcdMember',
+  'finishUpgrade',
 ] as const;
 
 export type ViewChange = (typeof viewChanges)[number];

@@ -14,6 +14,8 @@ export interface ServerConfig {
   readonly timing: Timing;
   /** The newest level of records that the process reads; by default that of this program. */
   readonly recordLevel?: number;
+  /** Milliseconds for which an upgrade can be taken back. The simulator takes less than a day. */
+  readonly goBackMs?: number;
   /** Absent if the process is a proxy alone. */
   readonly peers?: PeersConfig;
   readonly coordinator?: CoordinatorConfig;

@@ -244,6 +244,7 @@ export function foundSuccessor(
     },
     // The other servers can join only at this level.
     records: recordLevelKnown,
+    ...(former.records < recordLevelKnown && { raisedBecause: 'the cluster was recovered' }),
     // The restarted node has this store, and so R10 reinstates it.
     members: [
       {

@@ -276,6 +276,10 @@ function changesOf({ changes }: Backend) {
         ? Promise.reject(new KeychainError('MEMBER_NOT_FOUND', 'none is not a member'))
         : Promise.resolve();
     },
+    finishUpgrade() {
+      changes.push('finish the upgrade');
+      return Promise.resolve();
+    },
     joinCluster(id, address) {
       changes.push(`join ${id} ${address}`);
       return Promise.resolve();

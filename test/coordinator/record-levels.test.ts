@@ -1,12 +1,18 @@
 import t from 'tap';
 import { recordLevelFloor } from '../../src/base/record-level.js';
 import { factsOf } from '../../src/coordinator/detector/detector.js';
-import { olderPeerMs, prepareAgainMs } from '../../src/coordinator/detector/limits.js';
+import {
+  goBackMsDefault,
+  olderPeerMs,
+  prepareAgainMs,
+} from '../../src/coordinator/detector/limits.js';
 import {
   dueFloor,
   dueLevel,
   emptyLevel,
+  type LevelAnswer,
   levelAnswered,
+  type PrepareLevel,
 } from '../../src/coordinator/detector/record-level.js';
 import { emptyDetector, onHeartbeat } from '../../src/coordinator/detector/state.js';
 import { whyWaits } from '../../src/coordinator/detector/status.js';
@@ -31,26 +37,75 @@ function levels(of: Readonly<Record<string, number>>) {
     onHeartbeat(detector, beatOf(id, { records }), now);
   const coordinators = ['c1', 'c2'].map((id) => ({ id, address: `${id}:1` }));
   const level = emptyLevel(known);
-  return {
-    due: (at = now) => dueLevel(level, chain.view, detector, coordinators, timing, at),
-    answer: (isPrepared: boolean, at = now) => levelAnswered(level, group, isPrepared, at),
+  const hear = (at: number, news = of): void => {
+    for (const [id, records] of Object.entries(news))
+      onHeartbeat(detector, beatOf(id, { records }), at);
   };
+  const due = (at = now, view = chain.view) =>
+    dueLevel(level, view, detector, coordinators, timing, at);
+  const answer = (given: LevelAnswer, at = now, asked: PrepareLevel = ask) =>
+    levelAnswered(level, asked, given, at);
+  return { level, hear, due, answer };
 }
 
 const group = `${known} c1=c1:1,c2=c2:1`;
-const ask = {
-  type: 'prepareRecords',
-  group,
-  records: known,
-  addresses: ['c1:1', 'c2:1'],
-} as const;
+const addresses = ['c1:1', 'c2:1'];
+const ask = { type: 'prepareRecords', group, records: known, addresses, isDryRun: true } as const;
+const mark = { ...ask, isDryRun: false };
+const tomorrow = now + goBackMsDefault;
+const upgraded = { a: known, b: known, c: known };
 
-t.test('the level rises when every node and every coordinator reads the records', async (t) => {
-  const { due, answer } = levels({ a: known, b: known, c: known });
-  t.same(due(), ask, 'every coordinator marks its folder first');
-  t.equal(due(), undefined, 'the answers are on their way');
-  answer(true);
-  t.same(due(), raise(5));
+t.test(
+  'the level rises a day after every node and every coordinator reads the records',
+  async (t) => {
+    const { hear, due, answer } = levels(upgraded);
+    t.same(due(), ask);
+    t.equal(due(), undefined, 'the answers are on their way');
+    answer('ready');
+    hear(tomorrow - prepareAgainMs);
+    t.same(due(tomorrow - prepareAgainMs), ask, 'no directory is marked before');
+    answer('ready', tomorrow - prepareAgainMs);
+    hear(tomorrow);
+    t.same(due(tomorrow), mark);
+    answer('ready', tomorrow, mark);
+    t.match(due(tomorrow), { command: { value: { records: known, because: /a day had passed/ } } });
+  },
+);
+
+t.test(
+  'a process that goes back begins the day again, and one that is down does not',
+  async (t) => {
+    const after = (event: (chain: ReturnType<typeof levels>) => void) => {
+      const chain = levels(upgraded);
+      chain.due();
+      chain.answer('ready');
+      event(chain);
+      chain.hear(tomorrow);
+      return chain.due(tomorrow);
+    };
+    t.same(
+      after(({ answer }) => answer('silent')),
+      mark,
+    );
+    t.same(
+      after(({ answer }) => answer('older')),
+      ask,
+      'a coordinator',
+    );
+    t.same(
+      after(({ hear, due }) => {
+        hear(now + 1, { c: recordLevelFloor });
+        due(now + 1);
+      }),
+      ask,
+      'a node',
+    );
+  },
+);
+
+t.test('a new chain and a process of a later release do not wait', async (t) => {
+  t.same(levels(upgraded).due(now, { ...chain.view, members: [] }), mark);
+  t.same(levels({ ...upgraded, c: known + 1 }).due(), mark);
 });
 
 t.test('one node with an older program holds it', async (t) => {
@@ -71,7 +126,7 @@ t.test('one node with an older program holds it', async (t) => {
 t.test('a coordinator with an older program holds it, and is asked again', async (t) => {
   const { due, answer } = levels({ a: known, b: known });
   t.same(due(), ask);
-  answer(false);
+  answer('older');
   t.equal(due(now + prepareAgainMs - 1), undefined);
   t.same(due(now + prepareAgainMs), ask);
 });
@@ -81,7 +136,7 @@ t.test(
   async (t) => {
     const { due, answer } = levels({ a: known, b: known });
     t.same(due(), ask);
-    answer(false, now + prepareAgainMs);
+    answer('silent', now + prepareAgainMs);
     t.equal(due(now + prepareAgainMs + timing.heartbeatMs), undefined);
     t.same(due(now + 2 * prepareAgainMs), ask);
   },

@@ -1,4 +1,7 @@
+import { spawn } from 'node:child_process';
+import { createInterface } from 'node:readline';
 import t from 'tap';
+import { main } from '../../tools/lab/processes/cluster.js';
 import { runCommand } from '../support/commands.js';
 import { storedByKubernetes as stored } from '../support/kubernetes-objects.js';
 import { planLab } from '../support/labs.js';
@@ -47,4 +50,37 @@ t.test('history and undo hide the values of a Secret until they are asked for', 
     t.notOk(json.includes(first) || json.includes(second));
     t.match(await run(...words, '-o', 'json', '--show-secrets'), `"value":"${first}"`);
   }
+});
+
+t.test('the audit feed selects a namespace, and has its keys as text', async (t) => {
+  const keys = [
+    'secrets/shop/a',
+    'secrets/bank/b',
+    'namespaces/shop',
+    'pods/bank/c',
+    'pods/shop/"d"',
+  ];
+  const revisions: number[] = [];
+  for (const key of keys) revisions.push((await client.put(`/registry/${key}`, 'v')).revision);
+  const feed = async (count: number, ...words: readonly string[]): Promise<string[]> => {
+    const flags = [
+      '--namespace=shop',
+      `--revision=${revisions[0]}`,
+      '-o',
+      'json',
+      '--endpoints',
+      lab.named('s1').grpc,
+    ];
+    const child = spawn(process.execPath, [main, 'watch', ...words, ...flags]);
+    t.teardown(() => void child.kill());
+    const seen: string[] = [];
+    for await (const line of createInterface(child.stdout)) {
+      const [{ key, keyText }] = JSON.parse(line).changes;
+      t.equal(atob(key), keyText);
+      if (seen.push(keyText.replace('/registry/', '')) === count) break;
+    }
+    return seen;
+  };
+  t.same(await feed(3), ['secrets/shop/a', 'namespaces/shop', 'pods/shop/"d"']);
+  t.same(await feed(1, '/registry/pods/', '--prefix'), ['pods/shop/"d"']);
 });

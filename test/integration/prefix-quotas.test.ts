@@ -116,6 +116,10 @@ t.test('status and a metric warn, and a full prefix raises no alarm', async (t) 
   t.match(near, { healthy: true, problems: [{ message: 'r/a/ has 4 of the 5 keys' }] });
   const [head = ''] = servingIds(await client.members());
   t.match(await lab.metrics(head), /^keychaindb_prefix_quota_used_ratio\S* 0.8$/m);
+  const { keys } = (await client.usage('')).total ?? {};
+  const used = new RegExp(`^keychaindb_limit_used\\S*limit="keys"\\S* ${keys}$`, 'm');
+  t.match(await lab.metrics(head), used);
+  t.match(await lab.metrics(head), /^keychaindb_limit_max\S*limit="keys"\S* \d{5,}$/m);
   await client.put('r/a/5', 'value');
   t.match(await lab.json(server, '/v3/kv/put', { key: btoa('r/a/6') }), {
     code: 8,
@@ -137,6 +141,10 @@ t.test('import and undo name the quota, and how to go on', async (t) => {
   await client.put('r/a/6', 'value');
   const { stderr: ofImport } = await run('import -', lines);
   t.match(ofImport, /line 1: r\/a\/ has 5 keys, .*; import it again/);
+  const preview = async (keys: string) =>
+    (await run(`undo ${keys} --to-revision ${revision - 1}`)).stderr;
+  t.match(await preview('r/a/5'), 'warning: r/a/ would have 6 keys, and its quota allows 5');
+  t.notMatch(await preview('r/a/5 r/a/6'), 'warning', 'its deletion makes room');
   const { stderr: ofUndo } = await run(`undo r/a/5 --to-revision ${revision - 1} --apply`);
   t.match(ofUndo, /r\/a\/ has 5 keys, .*; to go on: \S+ undo r\/a\/5 /);
 });

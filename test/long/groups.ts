@@ -15,6 +15,7 @@ export const groups: Readonly<Record<string, readonly string[]>> = {
   operating: [
     'operating',
     'operating-membership',
+    'announced-join',
     'operating-network',
     'operating-recovery',
     'servers',
@@ -22,6 +23,7 @@ export const groups: Readonly<Record<string, readonly string[]>> = {
     'own-cluster',
     'closed-lives',
     'leaks',
+    'erase',
     'witness',
     'two-disks',
     'member-trim',
@@ -64,7 +66,14 @@ export const groups: Readonly<Record<string, readonly string[]>> = {
     'memory-limit',
     'missing-engine',
   ],
-  upgrade: ['upgrade', 'upgrade-at-rest', 'upgrade-members', 'upgrade-to-servers', 'demo-reopened'],
+  upgrade: [
+    'upgrade',
+    'upgrade-at-rest',
+    'upgrade-back',
+    'upgrade-members',
+    'upgrade-to-servers',
+    'demo-reopened',
+  ],
   clients: [
     'fuzz',
     'example-service',
@@ -112,6 +121,7 @@ export const groups: Readonly<Record<string, readonly string[]>> = {
     'chart',
     'chart-bad-days',
     'chart-sequences',
+    'chart-upgrade',
   ],
   monitoring: ['alerts', 'tracing', 'traces-everywhere', 'kept-traces'],
   console: [

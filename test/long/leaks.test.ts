@@ -2,13 +2,14 @@
 
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
+import { appendFileSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { get } from 'node:https';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { connect } from 'node:tls';
 import t, { type Test } from 'tap';
 import { addressOf } from '../../src/base/address.js';
+import { keyIdOf } from '../../src/copy/archive/object-format.js';
 import { until } from '../../tools/lab/base/until.js';
 import type { Lab } from '../../tools/lab/processes/cluster.js';
 import { filesOf } from '../../tools/lab/processes/command-lines.js';
@@ -131,6 +132,26 @@ await t.test('a new key for tokens ends the former ones, and watches go on', asy
   }
   const { revision } = await root.put('after', '');
   t.match(await watch[Symbol.asyncIterator]().next(), { value: { revision } });
+});
+
+await t.test('after an erasure the former key of the archive opens nothing', async (t) => {
+  const ids = (): Set<string | undefined> => {
+    const files = readdirSync(file('archive'), { recursive: true, withFileTypes: true });
+    const data = files.filter(
+      (each) =>
+        each.isFile() &&
+        /\/(log|snapshots)\//.test(each.parentPath) &&
+        !each.name.endsWith('.part'),
+    );
+    return new Set(
+      data.map(({ parentPath, name }) => keyIdOf(readFileSync(join(parentPath, name)))),
+    );
+  };
+  t.equal(ids().size, 2);
+  const { stdout } = await run('put', 'mark', '');
+  t.match(await run('compact', stdout.replace(/\D/g, ''), '--erase'), { code: 0 });
+  t.equal(ids().size, 1);
+  t.equal((await run('archive', 'verify', 'archive', '--archive-key-file=new')).code, 0);
 });
 
 await t.test('the clients of a removed CA lose their connections', async (t) => {

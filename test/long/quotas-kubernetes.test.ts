@@ -16,7 +16,7 @@ const leases = '/apis/coordination.k8s.io/v1/namespaces/default/leases';
 const maxBytes = 8 << 20;
 const large = 'x'.repeat(800_000);
 const refused =
-  /database space exceeded: \/registry\/configmaps\/ has [\d,]+ bytes, .* allows 8,388,608/;
+  /database space exceeded: \/registry\/configmaps\/flood\/ has [\d,]+ bytes, .* allows 8,388,608/;
 
 /** Creates ConfigMaps, more than the store could hold. Resolves with the number that were accepted, and the errors. */
 async function flood(
@@ -32,15 +32,17 @@ async function flood(
   return { accepted: count - errors.length, errors };
 }
 
-/** Rejects if a Lease cannot be created and renewed, or a large Secret cannot be created. */
+/** Rejects if a Lease cannot be created and renewed, or another namespace gets no large Secret or ConfigMap. */
 async function writeOthers(plane: ControlPlane, name: string): Promise<void> {
   await plane.call(leases, 'POST', { metadata: { name } });
   await plane.call(`${leases}/${name}`, 'PATCH', { spec: { holderIdentity: name } });
   const secret = { metadata: { name }, stringData: { large } };
   await plane.call('/api/v1/namespaces/default/secrets', 'POST', secret);
+  const configMap = { metadata: { name }, data: { large } };
+  await plane.call('/api/v1/namespaces/default/configmaps', 'POST', configMap);
 }
 
-t.test('a flood of one resource stops nothing else', programs, async (t) => {
+t.test('a flood of one resource in one namespace stops nothing else', programs, async (t) => {
   const lab = await startSecureServers({ args: ['--quota-bytes', '40MB'] });
   const dir = join(lab.dir, 'kubernetes');
   const plane = await ControlPlane.create({
@@ -52,6 +54,8 @@ t.test('a flood of one resource stops nothing else', programs, async (t) => {
   t.teardown(() => plane.stop().then(() => lab.stop()));
   const client = lab.client({ timeoutMs: 60_000 });
   await client.quotas.set('/registry/', { each: true, maxBytes, maxKeys: 500_000 });
+  await client.quotas.set('/registry/configmaps/', { each: true, maxBytes });
+  await client.quotas.set('/registry/configmaps', { maxBytes: 3 * maxBytes });
   await plane.startApiServer();
   const controllers = plane.startControllers();
   await plane.call('/api/v1/namespaces', 'POST', { metadata: { name: 'flood' } });
@@ -73,6 +77,7 @@ t.test('a flood of one resource stops nothing else', programs, async (t) => {
   const { stderr } = await runProgram([
     ...kubectl,
     'create',
+    '--namespace=flood',
     'configmap',
     'one-more',
     `--from-file=${file}`,
@@ -91,7 +96,7 @@ t.test('a flood of one resource stops nothing else', programs, async (t) => {
   );
   t.match(
     report.problems.find(({ kind }) => kind === 'quota-near'),
-    { message: '/registry/configmaps/' },
+    { message: '/registry/configmaps/flood/' },
   );
   t.equal(report.noSpace, '');
 
@@ -99,11 +104,7 @@ t.test('a flood of one resource stops nothing else', programs, async (t) => {
   await plane.until('the end of the namespace', async () =>
     (await plane.list('/api/v1/namespaces')).every(({ metadata }) => metadata.name !== 'flood'),
   );
-  const again = { metadata: { name: 'again' }, data: { large } };
-  await t.resolves(
-    plane.call('/api/v1/namespaces/default/configmaps', 'POST', again),
-    'that made room',
-  );
+  t.match(await client.usage('/registry/configmaps/flood/'), { total: { keys: 0 } });
   t.ok(
     controllers.every(({ isRunning }) => isRunning),
     'the controllers have kept their leases',

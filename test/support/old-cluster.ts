@@ -14,7 +14,10 @@ import { previousBuild, previousMain } from './release-builds.js';
 const flags = ['--detection-ms', '3000', '--election-ms', '1000', '--log-entries-max', '40'];
 export const timeoutMs = 60_000;
 
-export type OldOptions = Pick<ServersOptions, 'isSecure' | 'founding'>;
+export type OldOptions = Pick<ServersOptions, 'isSecure' | 'founding'> & {
+  /** The servers back up to `archive` in the lab's directory. */
+  readonly hasArchive?: boolean;
+};
 
 export class OldCluster {
   readonly lab: Lab;
@@ -29,6 +32,10 @@ export class OldCluster {
 
   static async start(t: Test, options: OldOptions = {}): Promise<OldCluster> {
     const lab = await planLab(t, { program: previousMain(), flags, ...options });
+    const archive = options.hasArchive
+      ? [`--archive=${join(lab.dir, 'archive')}`, '--archive-plain']
+      : [];
+    for (const server of lab.processes) server.flags = [...(server.flags ?? []), ...archive];
     await lab.launch();
     const old = await import(join(previousBuild(), 'dist/src/client/client.js'));
     const cluster = new OldCluster(lab, old.connect);
@@ -124,18 +131,18 @@ export class OldCluster {
     return this.lab.launch(...ids);
   }
 
-  /** Restarts one process after the other with this program, while the release's client writes. */
-  async rollUnderWrites(): Promise<void> {
+  /** Restarts one process after the other with a program, while the release's client writes. */
+  async rollUnderWrites(program = main): Promise<void> {
     let isDone = false;
     const writer = async () => {
       while (!isDone) await this.write(1);
     };
-    await Promise.all([writer(), this.roll().finally(() => (isDone = true))]);
+    await Promise.all([writer(), this.roll(program).finally(() => (isDone = true))]);
   }
 
-  async roll(): Promise<void> {
+  async roll(program = main): Promise<void> {
     for (const id of this.lab.ids) {
-      await this.restart([id], main, 'SIGTERM');
+      await this.restart([id], program, 'SIGTERM');
       const { minCopies } = await this.lab.serving(this.lab.ids);
       assert.equal(minCopies, 2, 'the minimum of copies stays');
     }

@@ -75,14 +75,21 @@ function timeField({ time }: Pick<KeyVersion, 'time'>): string {
   return time === undefined ? '' : `,"time":"${new Date(time).toJSON()}"`;
 }
 
-export function changesJson(revision: number, changes: readonly KeyChange[]): string {
-  return `{"revision":"${revision}","changes":[${changes.map(changeJson).join()}]}`;
+/** @param textOf adds `keyText` to the changes for whose key it has one */
+export function changesJson(
+  revision: number,
+  changes: readonly KeyChange[],
+  textOf?: (key: Uint8Array) => string | undefined,
+): string {
+  const all = changes.map((change) => changeJson(change, textOf?.(change.key)));
+  return `{"revision":"${revision}","changes":[${all.join()}]}`;
 }
 
-function changeJson(change: KeyChange): string {
+function changeJson(change: KeyChange, keyText: string | undefined): string {
   const { key, deleted, previous } = change;
   const replaced = previous === undefined ? '' : `,"previous":{${objectFields(previous)}}`;
-  return `{"key":"${toBase64(key)}","deleted":${deleted},${objectFields(change)}${replaced}${originFields(change)}}`;
+  const text = keyText === undefined ? '' : `,"keyText":${JSON.stringify(keyText)}`;
+  return `{"key":"${toBase64(key)}","deleted":${deleted},${objectFields(change)}${replaced}${originFields(change)}${text}}`;
 }
 
 export function putJson({ revision, served }: PutResponse): string {

@@ -225,6 +225,15 @@ export const clusterRoutes: readonly ApiRoute[] = [
       return json(JSON.stringify({ leader }));
     },
   }),
+  route('POST', '/v1/upgrade/finish', {
+    says: 'Raise the data format after an upgrade',
+    call: verbs.finishUpgrade,
+    answer: nothing,
+    async run({ cluster, timeoutMs }) {
+      await cluster.finishUpgrade({}, timeoutMs);
+      return done;
+    },
+  }),
   route('GET', '/v1/top', {
     says: 'Show the heaviest clients and prefixes of the last minute',
     call: TelemetryService.getLoad,

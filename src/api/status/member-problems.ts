@@ -4,7 +4,14 @@ import {
   type NodeStatus,
   type Slowness,
 } from '../../gen/keychaindb/v1/coordinator.js';
-import { awaitsPromotion, holdsPlace, isFed, isFullMember, isReplica } from '../../model/view.js';
+import {
+  awaitsPromotion,
+  holdsPlace,
+  isFed,
+  isFullMember,
+  isReplica,
+  olderProgram,
+} from '../../model/view.js';
 import { lastServingProblem } from './chain-problems.js';
 import { coordinatorProblem } from './coordinator-problems.js';
 import { linkProblem } from './link-problems.js';
@@ -65,7 +72,9 @@ function nodeProblem(participant: Participant, situation: Situation): Problem | 
   if (link !== undefined && (!isFed(member) || heard?.replica?.current)) return link;
   if (state === MemberState.WAITING) {
     const message = note === '' ? `${id} waits for its turn to join` : `${id} waits: ${note}`;
-    return transient('node-waiting', id, message);
+    return note.startsWith(olderProgram)
+      ? persistent('node-waiting', id, message, [step(`upgrade ${id}`)])
+      : transient('node-waiting', id, message);
   }
   if (isFed(member)) return transient('node-joining', id, `${id} catches up: ${progressOf(heard)}`);
   if (heard !== undefined) return servingProblem(heard, situation);
@@ -122,7 +131,7 @@ function slowProblem({ member }: Participant, slow: Slowness, situation: Situati
   const measured = `${id} ${what.replace('#', `${delayMs} ms`)}; the others need at most ${othersMs} ms`;
   const repair = step(`check the ${check} of ${id}`);
   if (holdsPlace(member)) return persistent('node-slow', id, measured, [repair]);
-  const message = `${measured}. It is out of the chain until it has been well for ${probationSeconds} s more`;
+  const message = `${measured}. It ${isFullMember(member) ? 'is out of' : 'may not enter'} the chain until it has been well for ${probationSeconds} s more`;
   const add = clientCommand(
     situation,
     ['chain', 'add', ...(isFullMember(member) ? [] : ['--spare'])],

@@ -193,10 +193,12 @@ const rows = {
   },
   'limit-reached': {
     severity: 'warning',
+    alert: 'LimitNear',
     meaning: 'Requests are refused at the [limit](limits.md) of leases, keys, users or watches.',
   },
   'limit-near': {
     severity: 'warning',
+    alert: 'LimitNear',
     meaning:
       'Four fifths of the [limit](limits.md) of leases, keys, users or watches are used. The message names the heaviest prefix or role.',
   },
@@ -250,6 +252,10 @@ const rows = {
     severity: 'advice',
     meaning:
       'Within the last day, a known server started with an empty data directory. Its volume may be [unmounted](operations.md#a-forgotten-mount).',
+  },
+  'upgrade-unfinished': {
+    severity: 'advice',
+    meaning: 'All servers are upgraded, and each can still [go back](upgrade.md#going-back).',
   },
   'chain-long': {
     severity: 'advice',

@@ -24,6 +24,7 @@ import { standbyProblems } from './standby.js';
 import { disputeProblems } from './store-problems.js';
 import { storedProblem } from './stored.js';
 import { strangerAdvice, strangerProblems } from './strangers.js';
+import { type FormatReport, formatReport, upgradeAdvice } from './upgrade.js';
 import { witnessProblems } from './witness.js';
 import { zoneLossAdvice } from './zone-loss.js';
 
@@ -36,6 +37,7 @@ export interface StatusReport {
   readonly length: number;
   /** The zones that the chain stays in, head first; empty: any. */
   readonly zones: readonly string[];
+  readonly format: FormatReport;
   readonly copies: CopiesReport;
   readonly availability: AvailabilityReport;
   /** The coordinators' leader; empty: none. */
@@ -127,6 +129,7 @@ export function statusReport(
     lineage: String(view?.lineage ?? 0),
     length: view?.length ?? 0,
     zones: view?.zones?.names ?? [],
+    format: formatReport(situation),
     copies: copiesReport(situation),
     availability: availabilityReport(situation, found),
     leader: cluster.leader,
@@ -164,6 +167,7 @@ function problemsIn(situation: Situation): readonly Problem[] {
     ...versionProblems(situation),
     ...strangerProblems(situation),
     ...archiveProblems(situation),
+    ...upgradeAdvice(situation),
     ...minimumAdvice(situation),
     ...lengthAdvice(situation),
     ...zoneLossAdvice(situation),

@@ -39,6 +39,8 @@ interface CheckpointJob {
   readonly keptFrom: number;
   /** Keeps no end of the log for followers, and frees every deleted key. */
   readonly isAll: boolean;
+  /** The writes of this revision and of earlier ones go, even if a watch could still begin with them. */
+  readonly erasedThrough: number;
   /** Saves the index if it would be lost with the log through this entry. Undefined: there is nothing to wait for. */
   saveIndexBefore(entry: number): Promise<void> | undefined;
 }
@@ -80,7 +82,8 @@ export class Checkpointer {
     this.#unverifiedHash = undefined;
   }
 
-  async run({ keptFrom: historyFrom, isAll, saveIndexBefore }: CheckpointJob): Promise<void> {
+  async run(job: CheckpointJob): Promise<void> {
+    const { keptFrom: historyFrom, saveIndexBefore } = job;
     const { records, summaries, clock, stored, give } = this.#parts;
     const throttle = this.#throttle;
     const committed = { ...throttle.ledger, historyFrom };
@@ -90,7 +93,7 @@ export class Checkpointer {
     const next = new BaseBuilder(throttle.ledger.epochRanges, throttle.proceed);
     if (!(await next.begin(old)) || throttle.isCancelled) return;
     const from = next.at.index;
-    const base = await this.#advance(next, committed, isAll);
+    const base = await this.#advance(next, committed, job);
     if (base === undefined || throttle.isCancelled) return;
     const saving = saveIndexBefore(base.id.index);
     if (saving !== undefined) await saving;
@@ -108,8 +111,9 @@ export class Checkpointer {
   async #advance(
     next: BaseBuilder,
     committed: CommittedPart,
-    isAll: boolean,
+    job: CheckpointJob,
   ): Promise<LogMark | undefined> {
+    const { isAll } = job;
     const { state, log, summaries } = this.#parts;
     let { bytes } = state.kept.base;
     /** False: the fold has ended before the condition was met. */
@@ -119,7 +123,7 @@ export class Checkpointer {
         if (next.at.index === this.#countedFrom && next.hash === this.#unverifiedHash)
           this.#unverifiedHash = undefined;
         if (isMet()) return true;
-        if (!(await this.#isBeforeHistory(block, next.revision, committed, isAll))) break;
+        if (!(await this.#isBeforeHistory(block, next.revision, committed, job))) break;
         if (!isAll && this.#isInTail(block.end, bytes + block.bytes.length)) break;
         next.fold(block);
         bytes = block.end.index === this.#countedFrom ? 0 : bytes + block.bytes.length;
@@ -153,13 +157,13 @@ export class Checkpointer {
     block: LogBlock,
     revisionBefore: number,
     committed: CommittedPart,
-    isAll: boolean,
+    { isAll, erasedThrough }: CheckpointJob,
   ): Promise<boolean> {
     const { watermark, historyFrom, committedRevision } = committed;
     const revision = revisionOf(block.entries.at(-1) ?? block.end);
     if (block.end.index > watermark.index || revision > historyFrom) return false;
     const isWritten = revision > revisionBefore && revision - revisionBefore < leap;
-    if (revision < historyFrom || !isWritten) return true;
+    if (revision < historyFrom || !isWritten || revisionBefore < erasedThrough) return true;
     // Entries that change no key may fill the log after the newest revision. And deleted values must not wait for another compaction.
     const isFreeing = block.entries.some((entry) => frees(entry, isAll));
     if (historyFrom < committedRevision) return isFreeing && this.#wasNewest(block, revision);

@@ -12,6 +12,7 @@ import {
   nextJob,
 } from '../protocol/compaction/store-jobs.js';
 import { logBoundsDefault } from '../protocol/limits.js';
+import { canRewrite } from '../protocol/writes/space.js';
 import { chunkBytesMax, deleteRecords } from './base.js';
 import { Checkpointer, type CheckpointOptions, type CheckpointParts } from './checkpointer.js';
 import { Throttle } from './throttle.js';
@@ -49,6 +50,7 @@ export class Compaction {
   #notBefore = 0;
   /** The oldest state that was kept when space was last freed because it was short (R31). A list may have held it. */
   #reclaimedFrom = emptyRevision;
+  #erasedThrough = 0;
 
   constructor(parts: CompactionParts, options: CompactionOptions) {
     this.#parts = parts;
@@ -88,6 +90,23 @@ export class Compaction {
     } finally {
       this.#throttle.waiters -= 1;
     }
+  }
+
+  /**
+   * A full pass for R42. True: no file has a value any more that was replaced by this revision. False: a follower, a list or the archive
+   * still needs the log, or the disk has no room for a rewrite.
+   */
+  async erase(revision: number): Promise<boolean> {
+    const { state, versions } = this.#parts;
+    const { start, base } = state.kept;
+    // The pass itself uses space before it decides on the rewrite.
+    if (!canRewrite(state, 2 * versions.index.bytes)) return false;
+    const isHeld = base.revision >= revision || this.#keptFrom(activeListMs) < revision;
+    if (start.revision < revision && isHeld) return false;
+    this.#erasedThrough = Math.max(this.#erasedThrough, revision);
+    await this.reclaim();
+    const isSwept = state.kept.start.revision >= revision && !this.#garbage.hasDropped;
+    return isSwept && canRewrite(state, versions.index.bytes) && !this.#throttle.isCancelled;
   }
 
   /** The log begins later now. A later pass sweeps its dropped blocks. */
@@ -166,6 +185,7 @@ export class Compaction {
     return this.#checkpointer.run({
       keptFrom: this.#keptFrom(isAll ? activeListMs : holdMs),
       isAll,
+      erasedThrough: this.#erasedThrough,
       saveIndexBefore: (entry) =>
         isSaveDueBefore(this.#facts({ isFullPass: isAll }), entry) ? this.#saveIndex() : undefined,
     });

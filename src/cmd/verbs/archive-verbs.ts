@@ -15,20 +15,13 @@ import { readSnapshotLink } from '../../copy/archive/snapshots.js';
 import type { Timeline } from '../../copy/archive/timeline.js';
 import { Verification } from '../../copy/archive/verify.js';
 import { compareWithCluster, type Drill, restoreInMemory } from '../../copy/past/drill.js';
-import { type ArchivePoint, ArchiveService } from '../../gen/keychaindb/v1/archive.js';
-import { SocketNetwork } from '../../net/dial/network.js';
-import { TransportError } from '../../rpc/network.js';
+import { ArchiveService } from '../../gen/keychaindb/v1/archive.js';
 import { archiveReadFlags } from '../flags/archive-flags.js';
 import { command, type Exit, type FlagsOf, group } from '../flags/command.js';
 import { durationTo, wholeNumber, zonedTime } from '../flags/parsers.js';
 import { print, table } from '../terminal/output.js';
-import {
-  clientCommand,
-  clientFlags,
-  connectorAs,
-  connectorOf,
-  outputFlags,
-} from './client-command.js';
+import { clientCommand, clientFlags, connectorAs, outputFlags } from './client-command.js';
+import { callLong } from './long-call.js';
 import {
   type Bar,
   failedCheck,
@@ -179,21 +172,12 @@ const snapshot = clientCommand('snapshot', {
   },
   async run(client, _, flags) {
     const { init = false, wait = 600_000 } = flags;
-    const token = await client.token();
-    const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
     const request = { init, timeoutMs: Math.ceil(wait) };
-    const network = new SocketNetwork(undefined, connectorOf(flags));
-    const ask = ([endpoint = '', ...others]: readonly string[]): Promise<ArchivePoint> =>
-      network
-        .call(endpoint, ArchiveService.takeSnapshot, request, {
-          timeoutMs: wait + flags.timeout,
-          headers,
-        })
-        .catch((error: unknown) => {
-          if (error instanceof TransportError && others.length > 0) return ask(others);
-          throw error;
-        });
-    const point = await ask(flags.endpoints).finally(() => network.close());
+    const point = await callLong(client, flags, {
+      method: ArchiveService.takeSnapshot,
+      request,
+      waitMs: wait,
+    });
     const text = `the snapshot of ${pointText(point)} is archived and read back`;
     print(flags.output === 'json' ? JSON.stringify(pointReport(point)) : text);
   },

@@ -283,7 +283,7 @@ export const member = group('member', 'List, add and remove servers.', [
     run: printMembers,
   }),
   addition(
-    'Admit a server that was removed. A new one joins without this.',
+    'Announce a new server before its start, or admit one that was removed.',
     'member add s4 10.0.0.4:7100',
   ),
   clientCommand('remove', {
@@ -309,6 +309,19 @@ export const member = group('member', 'List, add and remove servers.', [
     },
   }),
   trim,
+]);
+
+export const upgrade = group('upgrade', 'End the day on which an upgrade can be taken back.', [
+  clientCommand('finish', {
+    help: 'Raise the data format to that of this release now.',
+    examples: ['upgrade finish'],
+    flags: yesFlags,
+    async run(client, _, flags) {
+      await confirm('The previous release will no longer open the data directories.', flags);
+      await ask(client, flags, (verbs) => verbs.finishUpgrade({}, flags.timeout));
+      sayDone(flags, 'the upgrade is finished: the previous release can no longer open the data');
+    },
+  }),
 ]);
 
 function epochOf({ expectedEpoch }: FlagsOf<typeof changeFlags>): ChangeOptions {

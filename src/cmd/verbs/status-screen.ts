@@ -51,14 +51,17 @@ export function copiesLines({ copies, coordinators }: StatusReport): readonly st
   return isStored ? [] : [copiesText(copies)];
 }
 
-/** Names the nodes only if they differ. Nothing if no node reports its engine. */
-export function engineLines({ nodes }: StatusReport): readonly string[] {
+/** Names the nodes only if their engines differ. Nothing if no node reports its engine. */
+export function engineLines({ nodes, format }: StatusReport): readonly string[] {
   const engines = new Set(nodes.flatMap(({ engine }) => engine ?? []));
   const texts = [...engines].sort().map((engine) => {
     const ids = nodes.filter((node) => node.engine === engine).map(({ id }) => id);
     return ids.length === nodes.length ? engine : `${engine} at ${ids.sort().join(', ')}`;
   });
-  return texts.length === 0 ? [] : [`Storage engine: ${texts.join('; ')}.`];
+  const why = format.roseBecause && `, because ${plain(format.roseBecause)}`;
+  return texts.length === 0
+    ? []
+    : [`Storage engine: ${texts.join('; ')}. Data format: ${format.version}${why}.`];
 }
 
 /** The newest evictions of the last hour. `-o json` has more. */

@@ -10,6 +10,7 @@ import { keyRangeOf, namesOf } from '../../model/operations/key-range.js';
 import { KeySelection } from '../../model/operations/key-selection.js';
 import { keysOf } from '../../model/operations/transaction.js';
 import { pastTime, wholeNumber } from '../flags/parsers.js';
+import { selectionFlags, selectionOf } from '../flags/selection-flags.js';
 import { shellCall } from '../terminal/input.js';
 import { printPaced, terminalWidth } from '../terminal/output.js';
 import { clientCommand } from './client-command.js';
@@ -19,19 +20,24 @@ import { clusterTime, pastFlags, pastOf } from './past-flags.js';
 import { rangeOf, revFlag } from './read-verbs.js';
 
 export const watch = clientCommand('watch', {
-  help: 'Print the changes of a key, or of the keys from <key> up to a second one.',
+  help: 'Print the changes of a key, or of the keys from [key] up to a second one.',
   args: {
-    '<key>': {},
+    '[key]': { help: 'With --namespace you can leave it out.' },
     '[command...]': {
       help: 'The command after -- runs for each change, with ETCD_WATCH_KEY, _VALUE, _REVISION and _EVENT_TYPE set.',
     },
   },
   flags: {
     '--prefix': {
-      help: 'Watch all keys that begin with <key>.',
+      help: 'Watch all keys that begin with [key].',
       default: false,
       variable: false,
     },
+    '--namespace <name>': {
+      ...selectionFlags['--namespace <name>'],
+      help: 'Print only the changes in this namespace of Kubernetes. You can repeat this flag.',
+    },
+    '--etcd-prefix <prefix>': selectionFlags['--etcd-prefix <prefix>'],
     '--revision <revision>': {
       help: 'Begin with the changes of this revision. Those that are compacted come from the archive.',
       parse: wholeNumber(1),
@@ -66,12 +72,20 @@ export const watch = clientCommand('watch', {
     'watch app/ --prefix',
     "watch '' --prefix --revision 30 --authors --keys-only -o json",
     "watch app/ --prefix --since '2h ago'",
+    'watch --namespace shop --keys-only -o json',
     'watch app/config -- systemctl reload app',
   ],
-  async run(client, { key, command: words }, flags) {
+  async run(client, { key: first, command: words }, flags) {
     const { revision = flags.rev || undefined, since, timeline, keysOnly, output } = flags;
-    const { end, command } = splitWords(words);
-    const keys = watchedKeys(key, end, flags.prefix);
+    const { namespace = [], etcdPrefix } = flags;
+    const namespaces = selectionOf([], { namespace, ...(etcdPrefix && { etcdPrefix }) });
+    const { key, end, command } = splitWords(
+      first === undefined ? [] : [first, ...words],
+      namespaces ? 0 : 1,
+    );
+    const keys = key === undefined ? namespaces : watchedKeys(key, end, flags.prefix);
+    if (keys === undefined)
+      throw new KeychainError('BAD_REQUEST', 'name a key to watch, or a --namespace');
     const past = pastOf(client, flags);
     const after = since
       ? await past.revisionAt(keys, (await clusterTime(client, '--since', since)) - 1, timeline)
@@ -85,9 +99,12 @@ export const watch = clientCommand('watch', {
     try {
       const wanted = { keys, after, previous, timeline, withAuthor: flags.authors };
       for await (const told of past.changes(wanted)) {
-        const changes = keysOnly ? told.changes.map(withoutValues) : told.changes;
+        const selected = told.changes.filter((change) => namespaces?.has(change.key) !== false);
+        if (selected.length === 0) continue;
+        const changes = keysOnly ? selected.map(withoutValues) : selected;
         if (flags.writeOut === 'json') await printPaced(etcdWatchJson(told.revision, changes));
-        else if (output === 'json') await printPaced(changesJson(told.revision, changes));
+        else if (output === 'json')
+          await printPaced(changesJson(told.revision, changes, textOrNot));
         else for (const change of changes) await printPaced(textOf(change, keysOnly));
         if (command.length > 0) for (const change of changes) await runFor(change, command);
       }
@@ -105,17 +122,23 @@ function watchedKeys(key: string, end: string | undefined, prefix: boolean): Key
   );
 }
 
-/** Commander drops the `--` between the end of a range and the command. Throws BAD_REQUEST. */
-function splitWords(words: readonly string[]): {
+/** Commander drops the `--` between the keys and the command. A key that begins with a dash follows it, too. Throws BAD_REQUEST. */
+function splitWords(
+  words: readonly string[],
+  keysMin: number,
+): {
+  readonly key: string | undefined;
   readonly end: string | undefined;
   readonly command: readonly string[];
 } {
   const dashes = process.argv.indexOf('--');
   const before =
-    dashes < 0 ? words.length : Math.max(0, words.length - (process.argv.length - dashes - 1));
-  const [[end, ...more], command] = [words.slice(0, before), words.slice(before)];
-  if (more.length === 0 && (words.length === 0 || shellCall() === undefined))
-    return { end, command };
+    dashes < 0
+      ? words.length
+      : Math.max(keysMin, words.length - (process.argv.length - dashes - 1));
+  const [[key, end, ...more], command] = [words.slice(0, before), words.slice(before)];
+  if (more.length === 0 && (words.length <= 1 || shellCall() === undefined))
+    return { key, end, command };
   const message =
     'watch takes a key or two; a command follows after --. In keychaindb shell it takes one key';
   throw new KeychainError('BAD_REQUEST', message);

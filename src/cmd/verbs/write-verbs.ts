@@ -1,5 +1,5 @@
 import { InvalidArgumentError } from 'commander';
-import { compactJson, deleteJson, putJson, rangeEntryJson } from '../../api/json/json.js';
+import { deleteJson, putJson, rangeEntryJson } from '../../api/json/json.js';
 import { transactionOf, txnJson } from '../../api/json/txn-json.js';
 import { KeychainError } from '../../base/errors.js';
 import { textOrHex } from '../../base/output-text.js';
@@ -201,22 +201,6 @@ A transaction:
       transactionOf(checked(Txn, parseJson(text, wording), wording)),
     );
     print(output === 'json' ? txnJson(response) : textOf(response));
-  },
-});
-
-export const compact = clientCommand('compact', {
-  help: 'Discard the history before a revision.',
-  examples: ['compact 5000'],
-  args: {
-    '<revision>': {
-      help: 'This becomes the oldest revision that can be read.',
-      parse: wholeNumber(1),
-    },
-  },
-  async run(client, { revision }, { output }) {
-    const response = await client.compact(revision);
-    const text = `history begins at revision ${revision}${response.changed ? '' : ' or later, as before'}`;
-    print(output === 'json' ? compactJson(response) : text);
   },
 });
 

@@ -8,6 +8,7 @@ import {
   isShort,
   mayEnter,
   mayReinstate,
+  olderProgram,
 } from '../../model/view.js';
 import type { Facts } from './facts.js';
 import { stayingMembers } from './leavers.js';
@@ -31,7 +32,7 @@ const rules = {
     `a learner: it joins when its copy is current${awaitsPromotion(view, id) ? ', and `etcdctl member promote` has run' : ''}`,
   'older-program': (node, { state, view }) =>
     !readsRecords(state, node, view) &&
-    `its program is older than records of the chain: start ${node.id} with the program of the other nodes`,
+    `${olderProgram}: start ${node.id} with the program of the other nodes`,
   'no-source': whyNoSource,
   'other-lineage': (node, { state, view }) =>
     !isOfLineage(state, node, view.lineage) &&

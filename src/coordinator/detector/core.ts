@@ -38,6 +38,7 @@ import {
   dueFloor,
   dueLevel,
   emptyLevel,
+  type LevelAnswer,
   type LevelState,
   levelAnswered,
   type PrepareLevel,
@@ -64,6 +65,7 @@ export type CoordinatorInput =
       /** At the leader: host:port of the coordinators that answer it. */
       readonly answering?: readonly string[];
       readonly hearsOlderPeer?: boolean;
+      readonly isMarked?: boolean;
     }
   /** This process was paused. Messages that arrived meanwhile are read first; then it is awake. */
   | { readonly type: 'Slept' }
@@ -90,7 +92,7 @@ export type CoordinatorInput =
       readonly beganAt: number;
       readonly answer: ProbeAnswer;
     }
-  | { readonly type: 'RecordsPrepared'; readonly group: string; readonly isPrepared: boolean }
+  | { readonly type: 'RecordsPrepared'; readonly asked: PrepareLevel; readonly answer: LevelAnswer }
   /** The log has decided on the command that this coordinator proposed. `isDone`: the command changed something. */
   | { readonly type: 'CommandDecided'; readonly isDone: boolean };
 
@@ -159,11 +161,12 @@ export function startState(
   timing: Timing,
   now: number,
   recordLevel = recordLevelKnown,
+  goBackMs?: number,
 ): CoordinatorState {
   return {
     timing,
     detector: emptyDetector(now),
-    level: emptyLevel(recordLevel),
+    level: emptyLevel(recordLevel, goBackMs),
     streams: new Map(),
     view: undefined,
     isProposing: false,
@@ -250,18 +253,15 @@ function decide(turn: Turn, input: CoordinatorInput): void {
       groupDecided(turn, input.isDone);
       return;
     case 'LeadershipChanged':
-      if (turn.known.isLeader && !state.isLeader) leads(state.detector, turn.now);
-      state.isLeader = turn.known.isLeader;
-      // The server of the former leader may have died, with its node.
-      probe(turn);
+      leadershipChanged(turn);
       return;
     case 'ProbeAnswered':
       probes.answered(input.probed, input.beganAt, input.answer, turn.now);
       look(turn);
       return;
     case 'RecordsPrepared':
-      levelAnswered(state.level, input.group, input.isPrepared, turn.now);
-      if (input.isPrepared) look(turn);
+      levelAnswered(state.level, input.asked, input.answer, turn.now);
+      if (input.answer === 'ready') look(turn);
       return;
     case 'CommandDecided':
       state.isProposing = false;
@@ -280,6 +280,7 @@ function tick(turn: Turn, input: OfKind<CoordinatorInput, 'Ticked'>): void {
   state.detector.pace.awakeShare = input.awakeShare;
   state.detector.answering = input.answering ?? [];
   state.level.hearsOlderPeer = input.hearsOlderPeer === true;
+  state.level.isMarked = input.isMarked === true;
   // The coordinator of a replica gets no heartbeats, nor does one that the group lacks.
   if (known.isInformed ? !known.addresses.includes(known.address ?? '') : !known.address)
     state.detector.startedAt = now;
@@ -290,6 +291,16 @@ function tick(turn: Turn, input: OfKind<CoordinatorInput, 'Ticked'>): void {
   judgeSpeeds(turn);
   probe(turn);
   look(turn);
+}
+
+function leadershipChanged(turn: Turn): void {
+  const { state, known, now } = turn;
+  if (known.isLeader && !state.isLeader) leads(state.detector, now);
+  state.isLeader = known.isLeader;
+  // A follower does not notice an older coordinator.
+  state.level.raisesAt = undefined;
+  // The server of the former leader may have died, with its node.
+  probe(turn);
 }
 
 /** The leader looks for what has to change, one change at a time. */

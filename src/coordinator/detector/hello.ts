@@ -57,10 +57,10 @@ export function judgeHello(
   const vote = isInGroup ? memberId : (replaced?.id ?? '');
   const { reason, message, events } = decided(facts, hello, vote);
   if (reason !== '') throw new KeychainError(reason, message);
-  // A witness has no heartbeats that could tell a new address.
-  const isListed = listedIn(view).some(
-    (m) => m.id === name && (hello.witness === undefined || m.address === address),
-  );
+  // A witness has no heartbeats that could tell a new address or zone.
+  const isInPlace = view.witness?.address === address && view.witness.zone === hello.witness?.zone;
+  const isListed =
+    listedIn(view).some((m) => m.id === name) && (hello.witness === undefined || isInPlace);
   // An upgraded server that keeps its place changes no member, so it does not hasten the next record level.
   const isUpgraded = view.ofServers === true && isListed && (isInGroup || (hasData && !replaced));
   if (events.length === 0 || (isUpgraded && !hasMemberIds(view))) return { type: 'placed' };

@@ -17,6 +17,8 @@ export const mistakeMs = 30_000;
 export const mistakesMax = 4;
 /** Milliseconds between two times that the coordinators are asked to prepare for a higher level of records. */
 export const prepareAgainMs = 1_000;
+/** Milliseconds after the upgrade of the last process for which any process can go back to the previous release. */
+export const goBackMsDefault = 86_400_000;
 /** Detection times for which a damaged store waits for a sound one before it goes on alone (R10). */
 export const soundStoreDetections = 10;
 /** Milliseconds for which the chain waits for a survivor whose server runs, and is still opening its store (R10). */

@@ -123,11 +123,15 @@ export function decide(state: RegistryState, { command }: RegistryCommand): Regi
 
 /** Decided once every member of the chain and every coordinator reads records of this level. */
 function raiseRecords(state: RegistryState, command: RaiseRecords): RegistryDecision {
-  const { records, expectedEpoch } = command;
+  const { records, expectedEpoch, because } = command;
   if (records <= state.view.records) return isSo;
   if (isStale(state, expectedEpoch)) return stale(state, expectedEpoch);
   const removed = rulesOf({ records }).listsRemoved ? removedMembers(state) : [];
-  return changed(state, { records, ...(removed.length > 0 && keptOut(removed)) });
+  return changed(state, {
+    records,
+    ...(because && { raisedBecause: because }),
+    ...(removed.length > 0 && keptOut(removed)),
+  });
 }
 
 function noteProgress(state: RegistryState, command: NoteProgress): RegistryDecision {

@@ -109,6 +109,11 @@ export class Archiver {
     unary(ArchiveService.takeSnapshot, async (_call, { init, timeoutMs }) =>
       this.#working().takeSnapshot(init, timeoutMs),
     ),
+    unary(ServerService.eraseArchive, async (_call, { timeoutMs }) => {
+      const left = await this.#working().erase(timeoutMs);
+      this.#others = undefined;
+      return { left, needsCompaction: 0 };
+    }),
     unary(ArchiveService.listTimelines, async () => {
       const { timeline, summary, unreadable } = this.#working();
       // An archive that was emptied has lost the other timelines, too.

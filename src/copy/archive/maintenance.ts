@@ -7,6 +7,7 @@ import { ArchiveSnapshotEnd } from '../../gen/keychaindb/v1/backup.js';
 import type { EntryId } from '../../gen/keychaindb/v1/log.js';
 import { readShareDefault } from '../backup/copy.js';
 import type { Part } from '../backup/snapshot-format.js';
+import { type Erasure, eraseBefore } from './erase.js';
 import {
   endMarkerOf,
   expired,
@@ -65,6 +66,7 @@ export class Maintenance {
   /** Operators' requests for a snapshot: how many were made, and how many the last such snapshot has served. */
   #requests = 0;
   #served: { readonly requests: number; readonly snapshot?: Snapshot } = { requests: 0 };
+  readonly #erasures: (Erasure & { left?: readonly string[] })[] = [];
 
   constructor(parts: MaintenanceParts) {
     this.#parts = parts;
@@ -113,19 +115,49 @@ export class Maintenance {
     return this.#served.requests >= request ? this.#served.snapshot : undefined;
   }
 
+  /** Takes a snapshot, and then does as `eraseBefore`. Resolves with undefined once `givesUp` holds; the work goes on. */
+  async erase(
+    archivedIndex: number,
+    givesUp: () => boolean,
+  ): Promise<readonly string[] | undefined> {
+    const earlier = this.#parts.timeline.complete.map(({ folder }) => folder);
+    const snapshot = await this.takeSnapshot(givesUp);
+    if (snapshot === undefined) return undefined;
+    const queued: Erasure & { left?: readonly string[] } = {
+      snapshot,
+      archivedIndex,
+      earlier: earlier.filter((folder) => folder !== snapshot.folder),
+    };
+    this.#erasures.push(queued);
+    await this.#parts.loops.until(() => queued.left !== undefined || givesUp());
+    return queued.left;
+  }
+
   async step(): Promise<void> {
     const { loops, timeline } = this.#parts;
     const isDue = (work: 'readBack' | 'retention'): boolean => loops.now >= this.#due[work];
     // The listing after a failure finds what that step has left.
     const hasFailed = loops.errors.has('snapshots');
     await loops.until(
-      () => hasFailed || isDue('readBack') || isDue('retention') || this.#isSnapshotDue(),
+      () =>
+        hasFailed ||
+        this.#erasures.length > 0 ||
+        isDue('readBack') ||
+        isDue('retention') ||
+        this.#isSnapshotDue(),
     );
     const expires = isDue('retention');
     if (hasFailed || expires || isDue('readBack')) await this.#read(expires);
     // A full archive takes no snapshot before the retention has made space.
     if (hasFailed) await this.#expire(() => !isDue('readBack'));
     if (this.#isSnapshotDue()) await this.#serveSnapshot();
+    for (const erasure of this.#erasures.splice(0)) {
+      await this.#announceLoss(erasure.snapshot.index);
+      erasure.left = await eraseBefore(timeline, erasure).catch((error: unknown) => [
+        loops.report(error),
+      ]);
+      await this.#read();
+    }
     const goesOn = (): boolean => !this.#parts.hasGap() && !isDue('readBack');
     await timeline.listOlder(goesOn);
     if (expires && !hasFailed) await this.#expire(goesOn);
@@ -155,19 +187,21 @@ export class Maintenance {
     const readable = complete.findIndex(({ folder }) => folder === snapshots.at(-1)?.folder);
     const old = expired(complete, time).filter((_, at) => at < readable);
     const oldest = complete[old.length];
-    if (oldest !== undefined && oldest.time <= time && oldest.index > this.keptIndex) {
-      this.giveUpBefore(oldest.index);
-      // Readers take a deletion for a loss until the marker announces it. A full archive takes no marker, so the wait is limited.
-      const deadline = loops.now + limits.readBackMs / 4;
-      await loops.until(
-        () => timeline.marker?.keptFrom === this.keptIndex || loops.now >= deadline,
-      );
-    }
+    if (oldest !== undefined && oldest.time <= time && oldest.index > this.keptIndex)
+      await this.#announceLoss(oldest.index);
     const promised = this.promisedFrom?.index ?? Infinity;
     // A former shipper would take the snapshot that its successor is writing for an abandoned one.
     const mayDelete = (): boolean => mayShip(this.#parts) && !loops.signal.aborted && goesOn();
     await loops.attempt('retention', () => this.#retention.expire(old, promised, mayDelete));
     if (goesOn()) this.#due.retention = loops.now + limits.retentionMs;
+  }
+
+  /** Readers take a deletion for a loss until the marker announces it. A full archive takes no marker, so the wait is limited. */
+  #announceLoss(keptIndex: number): Promise<void> {
+    const { limits, loops, timeline } = this.#parts;
+    const deadline = loops.now + limits.readBackMs / 4;
+    this.giveUpBefore(keptIndex);
+    return loops.until(() => timeline.marker?.keptFrom === this.keptIndex || loops.now >= deadline);
   }
 
   /** R18: the log has checksums from the head, but a suspect store may hold wrong values. */

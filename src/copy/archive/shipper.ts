@@ -159,6 +159,17 @@ export class Shipper {
     );
   }
 
+  /** R42: gives up all states before a new snapshot. Resolves with what is left, for people. */
+  async erase(timeoutMs: number): Promise<readonly string[]> {
+    const [through, deadline] = [this.#committed, this.#now + timeoutMs];
+    const givesUp = (): boolean => this.#now >= deadline;
+    // Otherwise a segment could hold entries from both sides of the snapshot.
+    await this.#loops.until(() => (this.#position?.index ?? -1) >= through || givesUp());
+    const archivedIndex = this.#position?.index ?? 0;
+    const left = givesUp() ? undefined : await this.#maintenance.erase(archivedIndex, givesUp);
+    return left ?? [`it is not done yet: ${this.status.error || 'raise --wait'}`];
+  }
+
   /** Resolves when the loops no longer read the store. It does not wait for the archive. */
   stop(): Promise<void> {
     return this.#loops.stop();

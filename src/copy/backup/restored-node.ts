@@ -1,7 +1,7 @@
 import { toMapKey } from '../../base/bytes.js';
 import { KeychainError } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
-import { recordLevelKnown } from '../../base/record-level.js';
+import { formatOfRecords, recordLevelKnown } from '../../base/record-level.js';
 import { chunkBytesMax, deleteRecords, recordBase } from '../../chain/store/base.js';
 import { epochRangesKey, recordWatermark } from '../../chain/store/node-store.js';
 import { putObject } from '../../chain/store/version-record.js';
@@ -14,7 +14,7 @@ import {
   StoredLease,
   Version,
 } from '../../gen/keychaindb/v1/log.js';
-import { DataFolder, formatOfRecords, makeFolder } from '../../log/directory/data-folder.js';
+import { DataFolder, makeFolder } from '../../log/directory/data-folder.js';
 import type { StorageEngine, WriteOp } from '../../log/engine/engine.js';
 import {
   endOfPrefix,

@@ -3,28 +3,18 @@ import { toHex } from '../../base/bytes.js';
 import type { ClusterKey } from '../../base/cluster-key.js';
 import { KeychainError, leaveDamage } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
+import { formatAtFirst, formatOfRecords, formatVersion } from '../../base/record-level.js';
 import { spaceOf, storeBytes } from '../engine/disk-space.js';
 import { everything, type Put, type StorageEngine } from '../engine/engine.js';
 import { endOfPrefix, metaKey, metaPrefix } from '../engine/keys.js';
 import { getChecked, missingRecord, putSealed } from '../engine/record.js';
 import type { QuarantinedCopy, QuarantineRecord } from './set-aside.js';
 
-/** The newest format that this program knows; an older program refuses a newer folder. */
-export const formatVersion = 8;
-/** The format of a new folder. It is raised before the store gets records that older programs would take for damage. */
-const formatAtFirst = 1;
-/** The format of a store with a base, in which the log may begin later than at entry 1. */
-export const formatOfBases = 2;
 /** The format of a node's store with version records. */
 const formatOfVersions = 4;
 
 /** The format of a store that may have blob files. */
 const formatOfBlobs = formatOfRecords(3);
-
-/** The format of a log that may have records of this level (`View.records`). No program sets a format that it would refuse itself. */
-export function formatOfRecords(records: number): number {
-  return records === 0 ? formatAtFirst : Math.min(formatVersion, formatOfBases + records);
-}
 
 /** All that can destroy data. Only server/stores/keeper.ts gets it. */
 export interface Disposal {

@@ -5,7 +5,7 @@ import { commandLine } from '../../base/shell-command.js';
 import type { HelloRequest } from '../../gen/keychaindb/v1/coordinator.js';
 import { Succession } from '../../gen/keychaindb/v1/recovery.js';
 import type { DataFolder } from '../../log/directory/data-folder.js';
-import { nameOf, newMemberId } from '../../model/servers.js';
+import { hasMemberIds, nameOf, newMemberId } from '../../model/servers.js';
 import { everyoneIn, listedIn } from '../../model/view.js';
 import type { RaftOptions } from '../../raft/runtime.js';
 import type { FreshCoordinator } from '../admission.js';
@@ -258,10 +258,15 @@ async function requireSource(
 /** S6: a directory takes the name in its flags, once its view has its member id. It keeps its name while another member has the new one. */
 async function takeNewName({ id, host }: Starting, { node, stored, vote }: Found): Promise<void> {
   if (node === undefined || node.id === id || vote.state !== 'member') return;
-  const listed = nameOf(stored?.view, vote.folder.id);
-  if (listed === undefined || stored?.view === undefined) return;
+  if (stored?.view === undefined) return;
+  const stays = (why: string): void =>
+    host.telemetry.log.warn(`${why}, so this one stays ${node.id}`);
+  if (!hasMemberIds(stored.view))
+    return stays('no server is renamed before `keychaindb upgrade finish`');
+  const listed = nameOf(stored.view, vote.folder.id);
+  if (listed === undefined) return;
   if (listed === id || listedIn(stored.view).every((m) => m.id !== id)) await node.rename(id);
-  else host.telemetry.log.warn(`another member has the name ${id}, so this one stays ${node.id}`);
+  else stays(`another member has the name ${id}`);
 }
 
 /** R35: a server that knows its cluster starts without asking anybody. If it has no member id, it draws one. */

@@ -1,14 +1,9 @@
 import { toHex } from '../../base/bytes.js';
 import { pause } from '../../base/clock.js';
 import { KeychainError } from '../../base/errors.js';
-import { recordLevelKnown } from '../../base/record-level.js';
+import { formatOfRecords, recordLevelKnown } from '../../base/record-level.js';
 import { type MeetRequest, type MeetResponse, RaftService } from '../../gen/keychaindb/v1/raft.js';
-import {
-  type Caller,
-  type DataFolder,
-  type Founding,
-  formatOfRecords,
-} from '../../log/directory/data-folder.js';
+import type { Caller, DataFolder, Founding } from '../../log/directory/data-folder.js';
 import { newMemberId, votersMax } from '../../model/servers.js';
 import type { Listener } from '../../net/http/endpoint.js';
 import { type Method, unary } from '../../rpc/method.js';

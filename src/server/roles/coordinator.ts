@@ -2,7 +2,11 @@ import { distinctUntilChanged, map, type Observable } from 'rxjs';
 import { toHex } from '../../base/bytes.js';
 import { type Cancel, pause } from '../../base/clock.js';
 import { isUnanswered, KeychainError } from '../../base/errors.js';
-import { recordLevelKnown, recordLevelOfMemberIds } from '../../base/record-level.js';
+import {
+  formatOfRecords,
+  recordLevelKnown,
+  recordLevelOfMemberIds,
+} from '../../base/record-level.js';
 import { commandLine } from '../../base/shell-command.js';
 import { version } from '../../base/version.js';
 import { Copies } from '../../coordinator/copies.js';
@@ -16,7 +20,7 @@ import { coordinatorMetrics } from '../../coordinator/telemetry.js';
 import type { Founder } from '../../gen/keychaindb/v1/coordinator.js';
 import type { GroupMember, RaftGroup } from '../../gen/keychaindb/v1/log.js';
 import { RaftService } from '../../gen/keychaindb/v1/raft.js';
-import { type DataFolder, formatOfRecords } from '../../log/directory/data-folder.js';
+import type { DataFolder } from '../../log/directory/data-folder.js';
 import type { EventLog } from '../../log/event-log.js';
 import { nameOf, votersMax } from '../../model/servers.js';
 import { listedIn } from '../../model/view.js';
@@ -113,6 +117,7 @@ export class CoordinatorRole {
       foundedRecords: own.founders.size > 0 ? folder.founding?.records : undefined,
       founders: foundersOf(config, own.founders),
       recordLevel,
+      goBackMs: config.goBackMs,
       prepareRecords: recordPreparer({ address: own.address, raise }, network, clock),
       handshake,
       followers: followersOf(voter, raise, host),
@@ -141,6 +146,7 @@ export class CoordinatorRole {
     this.#copies = copiesOf(voter, config, host);
     const copies = this.#copies;
     const group = new CoordinatorGroup({
+      coordinator,
       copies,
       raft,
       registry,

@@ -3,6 +3,7 @@ import { replacementReportedMs } from '../../api/status/life-problems.js';
 import { equalBytes, toHex } from '../../base/bytes.js';
 import { pause } from '../../base/clock.js';
 import { isDamage, KeychainError } from '../../base/errors.js';
+import { formatOfRecords } from '../../base/record-level.js';
 import { version } from '../../base/version.js';
 import { ClusterClock } from '../../chain/cluster-clock.js';
 import { describeNode } from '../../chain/inspect.js';
@@ -26,7 +27,7 @@ import {
 import type { LogPosition } from '../../gen/keychaindb/v1/kv.js';
 import type { DescribeResponse } from '../../gen/keychaindb/v1/server.js';
 import type { GetTraceRequest } from '../../gen/keychaindb/v1/telemetry.js';
-import { type DataFolder, formatOfRecords } from '../../log/directory/data-folder.js';
+import type { DataFolder } from '../../log/directory/data-folder.js';
 import type { QuarantinedCopy } from '../../log/directory/set-aside.js';
 import type { Store } from '../../log/open-log.js';
 import { everyoneIn, memberOf, servesIn } from '../../model/view.js';

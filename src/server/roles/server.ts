@@ -463,6 +463,11 @@ class Server {
           ? []
           : [
               unary(ServerService.describe, this.#describe),
+              unary(
+                ServerService.erase,
+                async (_call, request) =>
+                  node.current?.erase(request) ?? { left: ['it is starting'], needsCompaction: 0 },
+              ),
               unary(ServerService.reclaim, async () => (await node.current?.reclaim()) ?? {}),
             ]),
       ],

@@ -1,12 +1,11 @@
 import t, { type Test } from 'tap';
 import { toHex } from '../../../src/base/bytes.js';
 import type { Random } from '../../../src/base/random.js';
+import { formatOfBases, formatVersion } from '../../../src/base/record-level.js';
 import { directories } from '../../../src/cmd/host/directories.js';
 import {
   DataFolder,
   type FolderKind,
-  formatOfBases,
-  formatVersion,
   readIdentity,
 } from '../../../src/log/directory/data-folder.js';
 import type { StorageEngine, WriteOp } from '../../../src/log/engine/engine.js';

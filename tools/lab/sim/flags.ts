@@ -158,6 +158,7 @@ export class Flags {
       id: flags.id ?? id,
       timing: cluster.timing,
       recordLevel: cluster.programs.levelOf(id),
+      goBackMs: 500,
     };
     const peers = { advertise: address, ...placement?.peers, listen: address };
     if (machine.isWitness)

@@ -26,6 +26,19 @@ export interface TakeSnapshotRequest {
   readonly timeoutMs: number;
 }
 
+export interface EraseRequest {
+  readonly revision: number;
+  /** What is not done after this time counts as left. */
+  readonly timeoutMs: number;
+}
+
+export interface EraseResponse {
+  /** Where such values may still be, for people. */
+  readonly left: readonly string[];
+  /** Later revisions share a block of the log with that one. Compact at this revision, and ask again. 0: no need. */
+  readonly needsCompaction: number;
+}
+
 export interface ListTimelinesRequest {
 }
 
@@ -162,6 +175,120 @@ export const TakeSnapshotRequest: MessageFns<TakeSnapshotRequest> = {
             }
 
             message.timeoutMs = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseEraseRequest(): EraseRequest {
+  return { revision: 0, timeoutMs: 0 };
+}
+
+export const EraseRequest: MessageFns<EraseRequest> = {
+  encode(message: EraseRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.revision !== 0) {
+      writer.uint64(8, message.revision);
+    }
+    if (message.timeoutMs !== 0) {
+      writer.uint32(16, message.timeoutMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): EraseRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseEraseRequest() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.revision = reader.uint64Number();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.timeoutMs = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseEraseResponse(): EraseResponse {
+  return { left: [], needsCompaction: 0 };
+}
+
+export const EraseResponse: MessageFns<EraseResponse> = {
+  encode(message: EraseResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.left) {
+      writer.string(10, v!);
+    }
+    if (message.needsCompaction !== 0) {
+      writer.uint64(16, message.needsCompaction);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): EraseResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseEraseResponse() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            reader.countItem(); message.left.push(reader.string());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.needsCompaction = reader.uint64Number();
             continue;
           }
         }
@@ -913,12 +1040,24 @@ export const ArchiveService = {
       encoded(ListTimelinesResponse, value),
     responseDeserialize: (value: Buffer): ListTimelinesResponse => ListTimelinesResponse.decode(value),
   },
+  /** After a compaction: deletes the values that were replaced by a revision from the disk of each node, and from the archive. */
+  erase: {
+    path: "/keychaindb.v1.Archive/Erase" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: EraseRequest): Buffer => encoded(EraseRequest, value),
+    requestDeserialize: (value: Buffer): EraseRequest => EraseRequest.decode(value),
+    responseSerialize: (value: EraseResponse): Buffer => encoded(EraseResponse, value),
+    responseDeserialize: (value: Buffer): EraseResponse => EraseResponse.decode(value),
+  },
 } as const;
 
 export interface ArchiveServer extends UntypedServiceImplementation {
   /** Answers when the snapshot is written and read back. */
   takeSnapshot: handleUnaryCall<TakeSnapshotRequest, ArchivePoint>;
   listTimelines: handleUnaryCall<ListTimelinesRequest, ListTimelinesResponse>;
+  /** After a compaction: deletes the values that were replaced by a revision from the disk of each node, and from the archive. */
+  erase: handleUnaryCall<EraseRequest, EraseResponse>;
 }
 
 export interface ArchiveClient extends Client {
@@ -952,6 +1091,22 @@ export interface ArchiveClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: ListTimelinesResponse) => void,
+  ): ClientUnaryCall;
+  /** After a compaction: deletes the values that were replaced by a revision from the disk of each node, and from the archive. */
+  erase(
+    request: EraseRequest,
+    callback: (error: ServiceError | null, response: EraseResponse) => void,
+  ): ClientUnaryCall;
+  erase(
+    request: EraseRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: EraseResponse) => void,
+  ): ClientUnaryCall;
+  erase(
+    request: EraseRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: EraseResponse) => void,
   ): ClientUnaryCall;
 }
 

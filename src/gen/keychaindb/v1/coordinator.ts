@@ -222,7 +222,11 @@ export interface View {
     | RemovedMembers
     | undefined;
   /** Absent among separate processes. From record level 6 on. */
-  readonly servers?: Servers | undefined;
+  readonly servers?:
+    | Servers
+    | undefined;
+  /** Why `records` rose after an upgrade, for people. From record level 6 on. */
+  readonly raisedBecause?: string | undefined;
 }
 
 /** Which data directory each server of the view is (S6). The Raft group follows this table. */
@@ -435,6 +439,12 @@ export interface SetMinCopiesRequest {
 }
 
 export interface SetMinCopiesResponse {
+}
+
+export interface FinishUpgradeRequest {
+}
+
+export interface FinishUpgradeResponse {
 }
 
 /** Also lets the leader sort the chain again after ReorderChain. */
@@ -931,7 +941,11 @@ export interface CoordinatorStatus {
   /** The servers in its --cluster that have never joined. */
   readonly neverJoined: readonly string[];
   /** Its id in Raft, if `id` is the name of its server. */
-  readonly memberId?: string | undefined;
+  readonly memberId?:
+    | string
+    | undefined;
+  /** Only at the leader, while an upgrade can be taken back: when that ends, in milliseconds since 1970. */
+  readonly upgradeFinishesAt?: number | undefined;
 }
 
 export interface SnapshotClusterRequest {
@@ -1144,6 +1158,8 @@ export interface RaiseRecords {
   readonly records: number;
   /** As AddMemberRequest's. */
   readonly expectedEpoch: number;
+  /** As View's `raised_because`. */
+  readonly because?: string | undefined;
 }
 
 /** How far the stores of serving members are, as they said: one that comes back with less is an older copy (R10). */
@@ -1513,6 +1529,7 @@ function createBaseView(): View {
     hasManualOrder: undefined,
     removed: undefined,
     servers: undefined,
+    raisedBecause: undefined,
   };
 }
 
@@ -1586,6 +1603,9 @@ export const View: MessageFns<View> = {
     }
     if (message.servers !== undefined) {
       Servers.encode(message.servers, writer.fork(290)).join();
+    }
+    if (message.raisedBecause !== undefined) {
+      writer.string(298, message.raisedBecause);
     }
     return writer;
   },
@@ -1785,6 +1805,14 @@ export const View: MessageFns<View> = {
             }
 
             message.servers = Servers.decode(reader, reader.uint32());
+            continue;
+          }
+          case 37: {
+            if (tag !== 298) {
+              break;
+            }
+
+            message.raisedBecause = reader.string();
             continue;
           }
         }
@@ -3599,6 +3627,76 @@ export const SetMinCopiesResponse: MessageFns<SetMinCopiesResponse> = {
     try {
       const end = length === undefined ? reader.len : reader.pos + length;
       const message = createBaseSetMinCopiesResponse() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseFinishUpgradeRequest(): FinishUpgradeRequest {
+  return {};
+}
+
+export const FinishUpgradeRequest: MessageFns<FinishUpgradeRequest> = {
+  encode(_: FinishUpgradeRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FinishUpgradeRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFinishUpgradeRequest() as any;
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseFinishUpgradeResponse(): FinishUpgradeResponse {
+  return {};
+}
+
+export const FinishUpgradeResponse: MessageFns<FinishUpgradeResponse> = {
+  encode(_: FinishUpgradeResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FinishUpgradeResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFinishUpgradeResponse() as any;
       while (reader.pos < end) {
         const tag = reader.uint32();
         switch (tag >>> 3) {
@@ -6880,6 +6978,7 @@ function createBaseCoordinatorStatus(): CoordinatorStatus {
     node: undefined,
     neverJoined: [],
     memberId: undefined,
+    upgradeFinishesAt: undefined,
   };
 }
 
@@ -6938,6 +7037,9 @@ export const CoordinatorStatus: MessageFns<CoordinatorStatus> = {
     }
     if (message.memberId !== undefined) {
       writer.string(146, message.memberId);
+    }
+    if (message.upgradeFinishesAt !== undefined) {
+      writer.double(153, message.upgradeFinishesAt);
     }
     return writer;
   },
@@ -7097,6 +7199,14 @@ export const CoordinatorStatus: MessageFns<CoordinatorStatus> = {
             }
 
             message.memberId = reader.string();
+            continue;
+          }
+          case 19: {
+            if (tag !== 153) {
+              break;
+            }
+
+            message.upgradeFinishesAt = reader.double();
             continue;
           }
         }
@@ -8512,7 +8622,7 @@ export const Founder: MessageFns<Founder> = {
 };
 
 function createBaseRaiseRecords(): RaiseRecords {
-  return { records: 0, expectedEpoch: 0 };
+  return { records: 0, expectedEpoch: 0, because: undefined };
 }
 
 export const RaiseRecords: MessageFns<RaiseRecords> = {
@@ -8522,6 +8632,9 @@ export const RaiseRecords: MessageFns<RaiseRecords> = {
     }
     if (message.expectedEpoch !== 0) {
       writer.uint64(16, message.expectedEpoch);
+    }
+    if (message.because !== undefined) {
+      writer.string(26, message.because);
     }
     return writer;
   },
@@ -8553,6 +8666,14 @@ export const RaiseRecords: MessageFns<RaiseRecords> = {
             }
 
             message.expectedEpoch = reader.uint64Number();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.because = reader.string();
             continue;
           }
         }
@@ -9646,6 +9767,17 @@ export const CoordinatorService = {
       encoded(ChangeEtcdMemberResponse, value),
     responseDeserialize: (value: Buffer): ChangeEtcdMemberResponse => ChangeEtcdMemberResponse.decode(value),
   },
+  /** Raises the data format to that of this release. The previous release can't open the data afterwards. */
+  finishUpgrade: {
+    path: "/keychaindb.v1.Coordinator/FinishUpgrade" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: FinishUpgradeRequest): Buffer => encoded(FinishUpgradeRequest, value),
+    requestDeserialize: (value: Buffer): FinishUpgradeRequest => FinishUpgradeRequest.decode(value),
+    responseSerialize: (value: FinishUpgradeResponse): Buffer =>
+      encoded(FinishUpgradeResponse, value),
+    responseDeserialize: (value: Buffer): FinishUpgradeResponse => FinishUpgradeResponse.decode(value),
+  },
   joinCluster: {
     path: "/keychaindb.v1.Coordinator/JoinCluster" as const,
     requestStream: false as const,
@@ -9753,6 +9885,8 @@ export interface CoordinatorServer extends UntypedServiceImplementation {
   setMinCopies: handleUnaryCall<SetMinCopiesRequest, SetMinCopiesResponse>;
   setChainZones: handleUnaryCall<SetChainZonesRequest, SetChainZonesResponse>;
   changeEtcdMember: handleUnaryCall<ChangeEtcdMemberRequest, ChangeEtcdMemberResponse>;
+  /** Raises the data format to that of this release. The previous release can't open the data afterwards. */
+  finishUpgrade: handleUnaryCall<FinishUpgradeRequest, FinishUpgradeResponse>;
   joinCluster: handleUnaryCall<JoinClusterRequest, JoinClusterResponse>;
   removeFromCluster: handleUnaryCall<RemoveFromClusterRequest, RemoveFromClusterResponse>;
   transferLeadership: handleUnaryCall<TransferLeadershipRequest, TransferLeadershipResponse>;
@@ -9948,6 +10082,22 @@ export interface CoordinatorClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: ChangeEtcdMemberResponse) => void,
+  ): ClientUnaryCall;
+  /** Raises the data format to that of this release. The previous release can't open the data afterwards. */
+  finishUpgrade(
+    request: FinishUpgradeRequest,
+    callback: (error: ServiceError | null, response: FinishUpgradeResponse) => void,
+  ): ClientUnaryCall;
+  finishUpgrade(
+    request: FinishUpgradeRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: FinishUpgradeResponse) => void,
+  ): ClientUnaryCall;
+  finishUpgrade(
+    request: FinishUpgradeRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: FinishUpgradeResponse) => void,
   ): ClientUnaryCall;
   joinCluster(
     request: JoinClusterRequest,

@@ -18,7 +18,7 @@ import {
   type ServiceError,
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
-import { ArchiveProgressRequest, ArchiveProgressResponse } from "./archive.js";
+import { ArchiveProgressRequest, ArchiveProgressResponse, EraseRequest, EraseResponse } from "./archive.js";
 import { View } from "./coordinator.js";
 import { SessionRequest, SessionResponse } from "./kv.js";
 
@@ -903,6 +903,26 @@ export const ServerService = {
     responseSerialize: (value: ReclaimResponse): Buffer => encoded(ReclaimResponse, value),
     responseDeserialize: (value: Buffer): ReclaimResponse => ReclaimResponse.decode(value),
   },
+  /** The part of Archive.Erase at one node. */
+  erase: {
+    path: "/keychaindb.v1.Server/Erase" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: EraseRequest): Buffer => encoded(EraseRequest, value),
+    requestDeserialize: (value: Buffer): EraseRequest => EraseRequest.decode(value),
+    responseSerialize: (value: EraseResponse): Buffer => encoded(EraseResponse, value),
+    responseDeserialize: (value: Buffer): EraseResponse => EraseResponse.decode(value),
+  },
+  /** The part of Archive.Erase at the shipper. */
+  eraseArchive: {
+    path: "/keychaindb.v1.Server/EraseArchive" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: EraseRequest): Buffer => encoded(EraseRequest, value),
+    requestDeserialize: (value: Buffer): EraseRequest => EraseRequest.decode(value),
+    responseSerialize: (value: EraseResponse): Buffer => encoded(EraseResponse, value),
+    responseDeserialize: (value: Buffer): EraseResponse => EraseResponse.decode(value),
+  },
   /** Between nodes. */
   archiveProgress: {
     path: "/keychaindb.v1.Server/ArchiveProgress" as const,
@@ -933,6 +953,10 @@ export interface ServerServer extends UntypedServiceImplementation {
   recentChanges: handleUnaryCall<RecentChangesRequest, RecentChangesResponse>;
   /** Answers when the node has freed the disk space that its history does not need. */
   reclaim: handleUnaryCall<ReclaimRequest, ReclaimResponse>;
+  /** The part of Archive.Erase at one node. */
+  erase: handleUnaryCall<EraseRequest, EraseResponse>;
+  /** The part of Archive.Erase at the shipper. */
+  eraseArchive: handleUnaryCall<EraseRequest, EraseResponse>;
   /** Between nodes. */
   archiveProgress: handleUnaryCall<ArchiveProgressRequest, ArchiveProgressResponse>;
   /** Carries the stream KV.Session of a proxy to a member that the proxy can't reach (N5). Only servers offer this. */
@@ -986,6 +1010,38 @@ export interface ServerClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: ReclaimResponse) => void,
+  ): ClientUnaryCall;
+  /** The part of Archive.Erase at one node. */
+  erase(
+    request: EraseRequest,
+    callback: (error: ServiceError | null, response: EraseResponse) => void,
+  ): ClientUnaryCall;
+  erase(
+    request: EraseRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: EraseResponse) => void,
+  ): ClientUnaryCall;
+  erase(
+    request: EraseRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: EraseResponse) => void,
+  ): ClientUnaryCall;
+  /** The part of Archive.Erase at the shipper. */
+  eraseArchive(
+    request: EraseRequest,
+    callback: (error: ServiceError | null, response: EraseResponse) => void,
+  ): ClientUnaryCall;
+  eraseArchive(
+    request: EraseRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: EraseResponse) => void,
+  ): ClientUnaryCall;
+  eraseArchive(
+    request: EraseRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: EraseResponse) => void,
   ): ClientUnaryCall;
   /** Between nodes. */
   archiveProgress(
