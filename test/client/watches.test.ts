@@ -160,13 +160,13 @@ t.test('a watch goes on with a new token, but not for ever if each is refused', 
   await client.refuse(1, 'TOKEN_EXPIRED');
   const [start] = client.streams[0]?.sent.at(-1)?.start ?? [];
   t.strictSame([start?.revision, start?.token, start?.resumed], [7, 't2', undefined]);
-  for (const id of [2, 3, 4]) {
+  for (let id = 2; id <= 61; id += 1) {
     await client.refuse(id, 'TOKEN_REVOKED');
     t.equal(logins, id, 'the new password may not have reached all nodes yet');
     await client.clock.pass(1_000);
     await settled();
   }
-  t.same([await over, logins], ['TOKEN_REVOKED', 4]);
+  t.same([await over, logins], ['TOKEN_REVOKED', 61]);
 });
 
 t.test('a watch that is too large for a message is refused alone', async (t) => {

@@ -136,6 +136,8 @@ const stalledMsMin = 2_000;
 const useTokensMs = 1_000;
 /** If so many tokens in a row are refused within this time, another one would not help. */
 const earlyRefusalsMax = 3;
+/** Each revocation or new key may end the token that the former one has caused. */
+const voidTokensMax = 60;
 const earlyMs = 1_000;
 /** A node revokes a token when it stages the change (R28). A login at another node gives a void one until the change has arrived there. */
 const revokedPauseMs = 1_000;
@@ -459,8 +461,10 @@ export class ResumingWatches implements Watching {
     watch.earlyRefusals = isEarly && !watch.isAccepted ? watch.earlyRefusals + 1 : 0;
     watch.isRenewing = true;
     try {
-      if (watch.login === undefined || watch.earlyRefusals === earlyRefusalsMax) throw refusal;
-      if (isEarly && isVoidToken(refusal.reason)) await pause(clock, revokedPauseMs);
+      const isVoid = isVoidToken(refusal.reason);
+      const refusalsMax = isVoid ? voidTokensMax : earlyRefusalsMax;
+      if (watch.login === undefined || watch.earlyRefusals >= refusalsMax) throw refusal;
+      if (isEarly && isVoid) await pause(clock, revokedPauseMs);
       await watch.login.renewToken(refusal, watch.token, () => this.#watches.has(watch));
     } catch (thrown) {
       if (this.#watches.delete(watch)) watch.reader.refuse(KeychainError.from(thrown));
