@@ -249,6 +249,7 @@ t.test('a saved index outlasts the sweeps before its entry', async (t) => {
   t.same([entries(), versions.unsaved], [[1, 5, 6, 7], 3]);
   await versions.open(7);
   t.same([entries(), versions.unsaved, versions.savedThrough], [[1, 5, 6, 7], 3, 7]);
+  t.equal(versions.unsavedBytes, 0, 'a start has read no record');
 });
 
 t.test('a sweep deletes binary keys, and takes no memory that other writes share', async (t) => {

@@ -25,6 +25,7 @@ function factsWith(changes: readonly Change[]): JobFacts {
     index: { bytes: 8e9, versions: 600_000, live: { bytes: 8e9, keys: 600_000 } },
     savedThrough: 50,
     unsaved: 0,
+    unsavedBytes: 0,
     unsavedMin: 1_000,
     keptFrom: 1,
     lastAttempt: { historyFrom: 0, bytes: 0, index: 0 },
@@ -100,6 +101,8 @@ const passes: readonly (readonly [name: string, changes: readonly Change[], jobs
   ['dropped blocks are swept', [dropped], 'sweep'],
   ['an index is saved when a third of it is new', [unsaved], 'saveIndex'],
   ['an index with less news is not saved', [set({ unsaved: 199_999 })], ''],
+  ['an index is saved for few large values', [set({ unsavedBytes: 600_000 << 10 })], 'saveIndex'],
+  ['a large index waits for more bytes', [set({ unsavedBytes: (600_000 << 10) - 1 })], ''],
   ['a small index is not saved', [unsaved, set({ unsavedMin: 200_001 })], ''],
   ['an index is not saved before its sweep', [unsaved, dropped], 'sweep'],
   ['an index is not saved twice for one entry', [unsaved, set({ savedThrough: 100 })], ''],
@@ -169,6 +172,8 @@ for (const [name, changes, entry, isDue] of [
     51,
     false,
   ],
+  ['few large values keep their index, too', [index(8e6, 8e6, 600, 600)], 51, true],
+  ['few small values do not', [index(5e5, 5e5, 600, 600)], 51, false],
   ['a full disk gets its checkpoint without the index', [tight], 51, false],
 ] as const) {
   t.test(name, async (t) => t.equal(isSaveDueBefore(factsWith(changes), entry), isDue));

@@ -19,7 +19,7 @@ import { Throttle } from './throttle.js';
 import { holdMs } from './version-store.js';
 
 export interface CompactionOptions extends CheckpointOptions {
-  /** The index is not saved for fewer versions: a start reads 131,072 records in about two seconds. */
+  /** The index is not saved for fewer small versions: a start reads 131,072 records in about two seconds. */
   readonly unsavedMin: number;
 }
 
@@ -130,6 +130,7 @@ export class Compaction {
       index: versions.index,
       savedThrough: versions.savedThrough,
       unsaved: versions.unsaved,
+      unsavedBytes: versions.unsavedBytes,
       unsavedMin: this.#options.unsavedMin,
       keptFrom: this.#keptFrom(holdMs),
       lastAttempt: isSameLedger ? this.#checkpointer.lastAttempt : undefined,

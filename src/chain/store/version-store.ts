@@ -90,6 +90,8 @@ export class VersionStore {
   #saved: SavedIndex | undefined;
   /** Versions of the saved index that sweeps have deleted since. */
   #swept = 0;
+  /** Bytes of the records that were added since the saved index. */
+  #addedBytes = 0;
   #pastDamage: { readonly damage: string; readonly before: number } | undefined;
   readonly #loads = new RunningReads();
 
@@ -114,6 +116,7 @@ export class VersionStore {
     [this.index, this.#cache] = emptyIndex(this.#options);
     this.#rangeDeletions = [];
     this.#saved = undefined;
+    this.#addedBytes = 0;
     this.#pastDamage = undefined;
   }
 
@@ -189,6 +192,7 @@ export class VersionStore {
     // In a full cache each value would only push another one out.
     if (version > 0 && this.#cache.holdsAll) figures.ticket = this.#cache.put(record);
     this.index.add(name, figures);
+    this.#addedBytes += record.length;
     return figures;
   }
 
@@ -203,6 +207,12 @@ export class VersionStore {
     return added + this.#swept;
   }
 
+  /** The bytes of the records that a start would read, at most. */
+  get unsavedBytes(): number {
+    if (this.#pastDamage !== undefined) return 0;
+    return Math.min(this.index.bytes, this.#valid === undefined ? Infinity : this.#addedBytes);
+  }
+
   /** The entry through which the index is saved; undefined: a start would read all records. */
   get savedThrough(): number | undefined {
     return this.#valid?.entry;
@@ -215,12 +225,13 @@ export class VersionStore {
   /** No sweep may run meanwhile. */
   async save(saving: Saving): Promise<void> {
     if (this.#pastDamage !== undefined) return;
-    const { index } = this;
+    const [index, addedBytes] = [this.index, this.#addedBytes];
     const ranges = this.#rangeDeletions.filter((key) => numberOf(key) <= saving.entry);
     const saved = await saveIndex(this.#store, index, ranges, saving);
     if (index !== this.index || saved === undefined) return;
     this.#saved = saved;
     this.#swept = 0;
+    this.#addedBytes -= addedBytes;
   }
 
   /** Deletes the copies of the index that no start would use, also unfinished ones. Returns their bytes. */
@@ -242,7 +253,9 @@ export class VersionStore {
     if (version.value === undefined && index.find(name) === undefined) return;
     const record = recordOf(key, version);
     const pieces = record.pieces?.slice(0, -1) ?? [record.bytes];
-    const figures = Figures.of(version, lengthOf(pieces));
+    const bytes = lengthOf(pieces);
+    const figures = Figures.of(version, bytes);
+    this.#addedBytes += bytes;
     figures.address = record.address;
     if (figures.exists) figures.ticket = this.#cache.put(...pieces);
     index.add(name, figures);

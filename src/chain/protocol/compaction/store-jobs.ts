@@ -10,7 +10,7 @@ import { isBaseDue, isWorthBase } from './retention.js';
  *
  * 1. checkpoint: folds the old checkpoint and the log after it into a new one. The core then drops that log, once no follower needs it.
  * 2. sweep: deletes the dropped blocks, and the versions that only states before the log show.
- * 3. saveIndex: saves a large index when a third of it differs from the saved one.
+ * 3. saveIndex: saves a large index when a third of it differs from the saved one, or when a start would read many bytes.
  * 4. collect: frees the space of swept values in the blob files.
  * 5. rewrite: lets RocksDB rewrite its tables. It waits while clients write much: RocksDB's own merges then free the space.
  */
@@ -57,7 +57,9 @@ export interface JobFacts {
   readonly savedThrough: number | undefined;
   /** Versions in which the index differs from the saved one. */
   readonly unsaved: number;
-  /** The index is not saved for fewer versions. */
+  /** Bytes of the records that a start would read. */
+  readonly unsavedBytes: number;
+  /** The index is not saved for fewer versions, unless they are large. */
   readonly unsavedMin: number;
   /** The oldest revision that history, a list or the archive needs. */
   readonly keptFrom: number;
@@ -75,6 +77,10 @@ const collectedShare = 1 / 8;
 const besideRewriteBytesMax = 6 * memoryBounds.writeBuffers.all;
 /** The speed of a rewrite, about. */
 const rewrittenBytesPerMs = 100_000;
+/** Bytes that count as one version towards `unsavedMin`. */
+const bytesPerVersion = 512;
+/** A save writes about 32 bytes for each version. With so many new bytes for each, the saves add 3 % to what the store writes. */
+const bytesPerSavedVersion = 1 << 10;
 
 const isDue: Readonly<Record<JobType, (facts: JobFacts) => boolean>> = {
   checkpoint: (facts) => facts.isFullPass || isCheckpointDue(facts),
@@ -113,8 +119,8 @@ export function needsFullPass(
  */
 export function isSaveDueBefore(facts: JobFacts, entry: number): boolean {
   const { savedThrough = Infinity, index, unsavedMin } = facts;
-  const isWorth = index.live.keys >= Math.max(unsavedMin, index.versions / 3);
-  return savedThrough < entry && isWorth && maySave(facts);
+  const isLarge = index.live.keys >= unsavedMin || isWorthSave(facts, index.live.bytes);
+  return savedThrough < entry && isLarge && index.live.keys >= index.versions / 3 && maySave(facts);
 }
 
 /** An attempt that freed too little is repeated only when history begins later, or the log has grown. */
@@ -126,8 +132,14 @@ function isCheckpointDue({ state, index, keptFrom, lastAttempt }: JobFacts): boo
 }
 
 function isSaveDue(facts: JobFacts): boolean {
-  const { unsaved, unsavedMin, index } = facts;
-  return unsaved >= Math.max(unsavedMin, index.versions / 3) && maySave(facts);
+  const { unsaved, unsavedBytes, unsavedMin, index } = facts;
+  const areMany = unsaved >= Math.max(unsavedMin, index.versions / 3);
+  return (areMany || isWorthSave(facts, unsavedBytes)) && maySave(facts);
+}
+
+/** @param bytes that a start then need not read */
+function isWorthSave({ unsavedMin, index }: JobFacts, bytes: number): boolean {
+  return bytes >= Math.max(bytesPerVersion * unsavedMin, bytesPerSavedVersion * index.versions);
 }
 
 /** A node that catches up would save its index again and again. And a second copy for one entry would overwrite the first. */
