@@ -155,10 +155,13 @@ const callersOf: Readonly<Record<string, string>> = {
   'Chain/Inspect': 'operator',
   'Server/ArchiveProgress': 'server node',
   'Archive/TakeSnapshot': 'server coordinator proxy operator',
+  'Archive/Erase': forOperators,
   'Archive/ListTimelines': 'server coordinator node proxy operator',
   'Server/Describe': forData,
   'Server/RecentChanges': forData,
   'Server/Reclaim': forData,
+  'Server/Erase': forData,
+  'Server/EraseArchive': forData,
   'Raft/Messages': 'server coordinator',
   'Raft/PrepareRecords': 'server coordinator',
   'Raft/Meet': 'server coordinator',
@@ -181,6 +184,7 @@ const callersOf: Readonly<Record<string, string>> = {
   'Coordinator/SetChainLength': forOperators,
   'Coordinator/SetMinCopies': forOperators,
   'Coordinator/SetChainZones': forOperators,
+  'Coordinator/FinishUpgrade': forOperators,
   'Coordinator/ChangeEtcdMember': forOperators,
   'Coordinator/JoinCluster': forOperators,
   'Coordinator/RemoveFromCluster': forOperators,
@@ -263,7 +267,7 @@ const named: ReadonlyMap<string, (id: string) => unknown> = new Map([
 
 t.test('the guard of an address for clients sees all that is left to it', async (t) => {
   const guarded = methods.filter(({ path }) => ruleFor(path)?.isForOperators === true);
-  t.equal(guarded.length, 20);
+  t.equal(guarded.length, 22);
   // The guard asks the chain only about unary calls.
   t.same(
     guarded.filter(({ requestStream, responseStream }) => requestStream || responseStream),

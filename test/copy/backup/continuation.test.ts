@@ -85,7 +85,7 @@ t.test('the committed entries after a backup are applied, through any revision',
   const staged = logOf(records, { committed: 6 });
   t.equal(await after(staged), '+a +c @6 keys=3 leases=1');
   t.match(await continuationOf(staged), { uncertain: 1, lastRevision: 7 });
-  const large = logOf([...saved, put('c', 300_000), del('c')]);
+  const large = logOf([...saved, put('c', 1_200_000), del('c')]);
   t.equal(await after(large), '+c -c @5 keys=2 leases=0', 'in several parts');
   const leaping = logOf([...saved, leapRecord(3), put('c')]);
   t.equal(await after(leaping), `+c @${leap + 4} keys=3 leases=0`);

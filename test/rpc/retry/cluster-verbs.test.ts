@@ -104,6 +104,7 @@ const asked: Readonly<Record<string, (verbs: ClusterVerbs, ms: number) => Promis
   setChainZones: (verbs, ms) => verbs.setChainZones({ zones: ['a'], expectedEpoch: 0 }, ms),
   changeEtcdMember: (verbs, ms) =>
     verbs.changeEtcdMember({ id: '1', node: '', change: undefined }, ms),
+  finishUpgrade: (verbs, ms) => verbs.finishUpgrade({}, ms),
   hello: (verbs, ms) => verbs.call(CoordinatorService.hello, HelloRequest.decode(noBytes), ms),
   joinCluster: (verbs, ms) => verbs.joinCluster('c4', 'a:2', ms),
   removeFromCluster: (verbs, ms) => verbs.removeFromCluster('c4', ms),
